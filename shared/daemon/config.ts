@@ -44,7 +44,7 @@ function spaceDaemonSettings(name: DaemonName, { concurrency, perCaller }: Reque
       doc: "Interval of the pings that detect a lost connection to the broker, which takes three intervals: by default 5000, or 2000 with several servers. A value above 2000 also slows the heartbeats by which a frozen daemon is noticed. The launcher sets 60000, because a local broker's exit is noticed at once.",
       example: "10000",
     }),
-    concurrency: limit("CONCURRENCY", concurrency, "space"),
+    concurrency: limit("CONCURRENCY", concurrency, name === "a2a" ? "publication" : "space"),
     perCaller: limit("PER_CALLER", perCaller, "caller"),
     requestRate: setting({
       env: daemonVariable(name, "REQUEST_RATE"),

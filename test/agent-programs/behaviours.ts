@@ -10,6 +10,7 @@ import type { Step } from "./coding-model.ts";
 import { disableRetries } from "./offline-machine.ts";
 import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
+import { describeRules } from "./rules.ts";
 
 const LARGE_FILE = Array.from({ length: 1000 }, (_, index) => `Line ${index} of a file of over 31 KB.\n`).join("");
 const SECRET = "The contents of a private file.";
@@ -307,5 +308,6 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
     });
   });
 
+  describeRules(preset, () => agents);
   more?.(() => agents);
 }

@@ -146,7 +146,7 @@ describe("Claude Code as the coder", () => {
   test("without a working bubblewrap, one line says what to install or set", async () => {
     writeFiles(machine.home, { "broken/bwrap": "#!/bin/sh\necho 'bwrap: Unknown option' >&2; exit 1\n" });
     chmodSync(join(machine.home, "broken/bwrap"), 0o755);
-    const start = () =>
+    const start = (...flags: string[]) =>
       run(
         "env",
         `PATH=${machine.home}/broken:${machine.env.PATH}`,
@@ -154,12 +154,15 @@ describe("Claude Code as the coder", () => {
         ...scriptFor([]).task,
         "--detach",
         "--json",
+        ...flags,
       );
-    await expect(start()).rejects.toThrow(/install bubblewrap.*--no-sandbox.*sandbox: false/);
+    await expect(start()).rejects.toThrow(/install bubblewrap.*--no-sandbox/);
 
+    // Someone else may have written the repository's file.
     writeFiles(cwd, { "cotal.yaml": "do: { sandbox: false }\n" });
     onTestFinished(() => rmSync(join(cwd, "cotal.yaml")));
-    await run(...COTAL, "run", "cancel", JSON.parse((await start()).stdout.split("\n").at(-1)).runId);
+    await expect(start()).rejects.toThrow("--no-sandbox");
+    await run(...COTAL, "run", "cancel", JSON.parse((await start("--no-sandbox")).stdout.split("\n").at(-1)).runId);
   });
 
   test.runIf(TESTS_SANDBOX)("with the sandbox as the answer, only a persona that states ask still asks", async () => {

@@ -199,7 +199,7 @@ test("W136H.05 the broker never allows an attenuated handle more than its parent
   const ceiling = (await allowed(bob, parent)).map(({ call }) => call);
   expect(ceiling).toEqual(["say", `stop.owner.${owner}`]);
   const outcomes = new Set<unknown>();
-  for (const grants of fc.sample(grantLists([...commands, ...commands, { name: "shout" }, { name: "stop" }]), {
+  for (const grants of await fc.sample(grantLists([...commands, ...commands, { name: "shout" }, { name: "stop" }]), {
     numRuns: 40,
     seed: 24,
   })) {

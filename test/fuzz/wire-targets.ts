@@ -80,7 +80,7 @@ const NAME_PARSERS = [
 ];
 
 const validators = createValidators();
-const JSON_VALUES = fc.sample(fc.jsonValue(), { seed: 1, numRuns: 5 });
+const JSON_VALUES = await fc.sample(fc.jsonValue(), { seed: 1, numRuns: 5 });
 const OLD_SCHEMA = schemaClosure(pydantic.cases[0]?.schema);
 
 const neverThrows = (seeds: Target["seeds"], parse: Target["parse"]): Target => ({ seeds, parse, refusal: "returned" });

@@ -35,7 +35,7 @@ test("W135.05 10,000 items are each committed once while workers and the pool's 
   const workers = Array.from({ length: WORKERS }, startWorker);
 
   const killAtRandom = async (): Promise<void> => {
-    const points = fc.sample(fc.noBias(fc.integer({ min: 100, max: FACTS - 100 })), { seed: 24, numRuns: KILLS });
+    const points = await fc.sample(fc.noBias(fc.integer({ min: 100, max: FACTS - 100 })), { seed: 24, numRuns: KILLS });
     for (const [index, facts] of points.toSorted((a, b) => a - b).entries()) {
       await until(`${facts} facts are stored`, async () => (await messagesIn("EPF_main")) >= facts, WAIT_MS);
       if (index % 4 === 1) await space.provisioner.kill("SIGKILL").then(space.provisioner.restart);

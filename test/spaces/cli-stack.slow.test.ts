@@ -109,7 +109,7 @@ describe("startup and shutdown", () => {
     // Signals that the launcher handles within half a second count as one, so wait until it has handled the first.
     await expect.poll(() => runningStack(space.state)?.phase).toBe("stopping");
     await sleep(800);
-    expect(running.process.exitCode).toBeNull();
+    expect(running.process.nodeChildProcess.exitCode).toBeNull();
     ctrlC(running);
     expect((await running.ended).code).toBe(1);
     await space.expectNothingLeft();

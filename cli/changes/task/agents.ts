@@ -162,7 +162,7 @@ function requireDefaultSandbox(): void {
     requireBubblewrap({ env: process.env });
   } catch (thrown) {
     const { code, message, next } = toCotalError(thrown);
-    const optOut = "add --no-sandbox, or do: {sandbox: false} in cotal.yaml, to run the agents' code with your rights";
+    const optOut = "add --no-sandbox to run the agents' code with your rights";
     throw notExecuted(code, message, `${next}; or ${optOut}`);
   }
 }

@@ -21,23 +21,18 @@ type WithDefaults<Options> = { readonly options: Options; readonly rows: string[
 export function withDefaults<Options extends AnyOptions>(directory: string, given: Options): WithDefaults<Options> {
   const file = join(directory, TEAM_FILE);
   if (given.defaults === false || !existsSync(file)) return { options: given, rows: [] };
-  const applies = (name: string, value: unknown): boolean =>
-    name === "sandbox"
-      ? given.sandbox === undefined
-      : value !== false && (given[name as keyof AnyOptions] ?? false) === false;
+  // `--no-sandbox` is a choice. Any other option is false only because it was left out.
+  const isGiven = (name: string): boolean =>
+    name === "sandbox" ? given.sandbox !== undefined : (given[name as keyof AnyOptions] ?? false) !== false;
+  // The file cannot turn anything off, such as the default sandbox, because someone else may have written it.
   const used = Object.entries(applicable(readDefaults(file), given)).filter(
-    ([name, value]) => value !== undefined && applies(name, value),
+    ([name, value]) => value !== undefined && value !== false && !isGiven(name),
   );
   const { sandbox, ...others }: DoDefaults = Object.fromEntries(used);
   const text = used.map(([name, value]) => (value === true ? name : `${name} ${value}`)).join(", ");
   return {
     // Only the user's own `--sandbox` takes the place of approvals.
-    options: {
-      ...given,
-      ...others,
-      ...(sandbox === true && { isConfined: true }),
-      ...(sandbox === false && { sandbox }),
-    },
+    options: { ...given, ...others, ...(sandbox === true && { isConfined: true }) },
     rows: used.length === 0 ? [] : [[TEAM_FILE, text]],
   };
 }

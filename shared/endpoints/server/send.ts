@@ -4,6 +4,7 @@
  * Never throws. If the connection is closed, the caller has to fetch the reply (`call-memory.ts`).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { isBounded } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { type EndpointReply, errorReply } from "../contract/wire/envelope.ts";
 
@@ -34,10 +35,11 @@ export function encodeReply(nc: NatsConnection, reply: EndpointReply): EncodedRe
 function encode(reply: EndpointReply, limit: number): EncodedReply | CotalError {
   try {
     const json = JSON.stringify(reply);
+    // No caller reads such a reply. The second check is for `NaN`, which JSON turns into `null`.
+    if (!isBounded(reply) && !isBounded(JSON.parse(json))) throw new RangeError("it is nested too deeply");
     const bytes = Buffer.from(json);
     if (bytes.length <= limit) return { json, bytes };
   } catch (cause) {
-    // For example, the value is nested too deeply.
     return new CotalError(ErrorCode.Internal, "cannot serialize the reply as JSON", {
       outcome: Outcome.Executed,
       cause,

@@ -272,19 +272,12 @@ test("an agent whose every turn fails gives up one message, then pauses with its
   expect(broken.runner.status().warning ?? "").not.toContain("gave up");
 });
 
-test("a program that cannot be made to ask gets a warning, and another if it edits without asking", async () => {
-  expect(agent.runner.status().warning).toContain("permissions: ask is not enforced");
+test("a program that should ask gets a warning if it edits without asking", async () => {
+  expect(agent.runner.status().warning ?? "").not.toContain("without asking");
   const turn = await workflowTurn();
   turn.update({ sessionUpdate: "tool_call", toolCallId: "2", title: "Edit a.js", kind: "edit", status: "completed" });
   turn.end("Done");
   await status().toMatchObject({ warning: expect.stringContaining("it changed a file without asking: Edit a.js") });
-
-  const warningOf = async (name: string, persona: object) =>
-    (await runners.start(name, { command: ["sleep", "600"], ...persona })).runner.status().warning;
-  expect(await warningOf("typed", { agent: "terminal", permissions: "deny" })).toContain("deny is not enforced");
-  expect(await warningOf("coded", { agent: "program", permissions: "deny" })).toContain("deny is not enforced");
-  expect(await warningOf("plain", { agent: "program" })).toBeUndefined();
-  expect(await warningOf("free", { agent: "terminal", permissions: "allow" })).toBeUndefined();
 });
 
 test("an approval hides a key in a diff or in a list of arguments, and names a change that it cannot show", async () => {

@@ -120,7 +120,7 @@ describe("a task that changes nothing", () => {
     await expect.poll(questions, PATIENT).toHaveLength(2);
     const decline = async () => (await cotal("run", "answer", runId, "--value", '{"approved":false}')).code;
     await expect.poll(decline, PATIENT).toBe(0);
-    await expect.poll(() => command.process.exitCode, PATIENT).toBe(1);
+    await expect.poll(() => command.process.nodeChildProcess.exitCode, PATIENT).toBe(1);
   });
 
   test("does not delete what the person wrote in its worktree meanwhile", async () => {

@@ -120,7 +120,7 @@ describe("watches", () => {
 });
 
 describe("a stream", () => {
-  const linesOf = (out) => String(out.read()).trim().split("\n").map(JSON.parse);
+  const linesOf = (out) => String(out.read(out.readableLength)).trim().split("\n").map(JSON.parse);
   const large = { topic: "channel:a", payload: "x".repeat(200_000) };
 
   test("has heartbeats", async () => {

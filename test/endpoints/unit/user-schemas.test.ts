@@ -64,7 +64,7 @@ async function expectSameAsLocal(schema: z.ZodType, values: readonly unknown[], 
 
 describe("Zod schemas", () => {
   test.each(LEAF_SAMPLES)("$text behaves as it does locally", async ({ schema, values }) => {
-    await expectSameAsLocal(z.object({ field: schema }), fc.sample(fc.record({ field: values }), 20));
+    await expectSameAsLocal(z.object({ field: schema }), await fc.sample(fc.record({ field: values }), 20));
   });
 
   test("generated schemas behave as they do locally", async () => {

@@ -45,14 +45,12 @@ const team = fc.record({
 });
 
 /** Each seed uses only some operations. They then meet far more often than if every history drew from all. */
-function stepsOf(seed: number) {
-  const some = (names: string[], count: number) =>
-    fc.sample(fc.shuffledSubarray(names, { minLength: count, maxLength: count }), {
-      seed,
-      numRuns: 1,
-      unbiased: true,
-    })[0];
-  const commands = [...some(SENDS, 3), ...some(OTHERS, 3)].map(commandOf);
+async function stepsOf(seed: number) {
+  const some = async (names: string[], count: number) => {
+    const subset = fc.shuffledSubarray(names, { minLength: count, maxLength: count });
+    return (await fc.sample(subset, { seed, numRuns: 1, unbiased: true }))[0];
+  };
+  const commands = [...(await some(SENDS, 3)), ...(await some(OTHERS, 3))].map(commandOf);
   return fc.commands(commands, { maxCommands: MAX_STEPS, size: "max" });
 }
 
@@ -73,12 +71,12 @@ async function runScript(space: HistorySpace, script: Script): Promise<Model> {
   return history.model;
 }
 
-function scriptOf(seed: number): Script {
+async function scriptOf(seed: number): Promise<Script> {
   const sample = <T>(arbitrary: fc.Arbitrary<T>) => fc.sample(arbitrary, { seed, numRuns: 4, unbiased: true });
-  const candidates = sample(stepsOf(seed)).map((commands) => Array.from(commands, ({ cmd }) => cmd.step));
+  const candidates = (await sample(await stepsOf(seed))).map((commands) => Array.from(commands, ({ cmd }) => cmd.step));
   // The generator also makes histories that are too short to combine anything.
   const [steps] = candidates.toSorted((a, b) => b.length - a.length);
-  return { team: sample(team)[0], steps };
+  return { team: (await sample(team))[0], steps };
 }
 
 export const seedsFrom = (first: number, count: number): number[] =>
@@ -104,7 +102,7 @@ export async function runSeeds(version: HistoryVersion, given: readonly number[]
 
 async function runInNewSpace(version: HistoryVersion, seeds: readonly number[]): Promise<Outcome[]> {
   const replayed = process.env[REPLAY_VARIABLE];
-  const scripts = seeds.map((seed) => (replayed === undefined ? scriptOf(seed) : JSON.parse(replayed)));
+  const scripts = replayed === undefined ? await Promise.all(seeds.map(scriptOf)) : [JSON.parse(replayed)];
   const space = await startHistorySpace(version);
   const models = await runScripts(space, scripts);
   await space.stop();

@@ -85,7 +85,7 @@ function spawnInstance(name: string, env: Env, chunks: string[]): DaemonProcess 
   }
   const log = (): string => chunks.join("");
   const ready = new Promise<void>((resolve, reject) => {
-    child.on("message", (message: { kind?: string }) => {
+    child.nodeChildProcess.on("message", (message: { kind?: string }) => {
       if (message.kind === "ready") resolve();
     });
     void child.then(({ exitCode, signal }) =>
@@ -97,7 +97,7 @@ function spawnInstance(name: string, env: Env, chunks: string[]): DaemonProcess 
     ready,
     pid: child.pid ?? 0,
     log,
-    isRunning: () => child.exitCode === null && child.signalCode === null,
+    isRunning: () => child.nodeChildProcess.exitCode === null && child.nodeChildProcess.signalCode === null,
     kill: async (signal = "SIGKILL") => {
       child.kill(signal);
       await child;

@@ -1,8 +1,9 @@
 /**
  * The files that a model receives in a tool's result, and that it passes on to a peer.
  *
- * Invariant: it can pass on only a file that was attached for its current work. The content comes from the space's store, and
- * the path only selects it. So no path, link or change on disk can make the runner send a file that the model may not read.
+ * Invariant: it can pass on only a file that was attached for its current work, or earlier in its thread.
+ * The content comes from the space's store, and the path only selects it. So no path, link or change on disk can make the
+ * runner send a file that the model may not read.
  */
 import { basename } from "node:path";
 import { badRequest, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -47,7 +48,10 @@ export function filesToSend(host: ToolHost, paths: readonly string[] = []): File
       if (file === undefined) {
         const next =
           received.length === 0 ? "leave files out" : `give one of ${received.map(({ path }) => path).join(", ")}`;
-        throw badRequest(`${JSON.stringify(given)} was not attached to this request or to a reply for it`, next);
+        throw badRequest(
+          `${JSON.stringify(given)} was not attached to a request of this thread or to a reply for one`,
+          next,
+        );
       }
       if (matches.some(({ part }) => part.digest !== file.part.digest))
         throw badRequest(`several files have the name ${JSON.stringify(given)}`, "give its path");

@@ -22,12 +22,15 @@ function setUp() {
   return { cwd, write, persona, file: write("adapter", ""), env: { HOME: cwd, PATH: cwd } };
 }
 
-test("Codex gets a warning only if it cannot be started through the proxy", () => {
-  const setup = setUp();
-  const warnings = (env) =>
-    presetWarnings(PRESETS.codex, { ...setup, env: { ...env, ...PRESETS.codex.configure({ ...setup, env }).env } });
-  expect(warnings(setup.env)).toEqual([expect.stringContaining("set CODEX_PATH")]);
-  expect(warnings({ ...setup.env, CODEX_PATH: "/opt/codex" })).toEqual([]);
+test("if Codex cannot be started through the proxy, it is refused under deny, and gets a warning under allow", () => {
+  const base = setUp();
+  const warnings = (permissions, env) => {
+    const setup = { ...base, persona: { ...base.persona, permissions }, env };
+    return presetWarnings(PRESETS.codex, { ...setup, env: { ...env, ...PRESETS.codex.configure(setup).env } });
+  };
+  expect(() => warnings("deny", base.env)).toThrow("CODEX_PATH is not set");
+  expect(warnings("allow", base.env)).toEqual([expect.stringContaining("set CODEX_PATH")]);
+  expect(warnings("deny", { ...base.env, CODEX_PATH: "/opt/codex" })).toEqual([]);
 });
 
 test("Qwen Code keeps the rules of the machine's system settings", () => {
@@ -57,7 +60,7 @@ test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the age
   expect(configured("shared")).not.toMatch(restriction);
 });
 
-test("Codex keeps the rest of CODEX_CONFIG, and warns that it can read its transcripts", () => {
+test("Codex keeps the rest of CODEX_CONFIG, but not its memories", () => {
   const setup = setUpThreads();
   const own = { model: "m", "features.memories": true, features: { apps: false }, memories: { use_memories: true } };
   const given = { ...setup.env, CODEX_PATH: "/opt/codex", CODEX_CONFIG: JSON.stringify(own) };
@@ -67,10 +70,6 @@ test("Codex keeps the rest of CODEX_CONFIG, and warns that it can read its trans
     features: { apps: false, memories: false },
     memories: { use_memories: false, generate_memories: false },
   });
-  const warnings = (permissions) =>
-    presetWarnings(PRESETS.codex, { ...setup, persona: { ...setup.persona, permissions }, env: { ...given, ...env } });
-  expect(warnings("deny")).toEqual([expect.stringContaining("including its transcripts")]);
-  expect(warnings("allow")).toEqual([]);
 });
 
 test("Qwen Code keeps the machine's other settings, but not its memory", () => {

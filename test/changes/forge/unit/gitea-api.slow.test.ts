@@ -82,7 +82,7 @@ describe.runIf(TESTS_GITEA)("on Gitea", () => {
 
   test("quoted mentions notify nobody", async () => {
     const [quiet, loud] = [await post("/issues", { title: "Quiet" }), await post("/issues", { title: "Loud" })];
-    const quotes = fc.sample(untrustedText, { seed: 3, numRuns: 100 }).map((text) => ({ text }));
+    const quotes = (await fc.sample(untrustedText, { seed: 3, numRuns: 100 })).map((text) => ({ text }));
     await forge.comment(quiet.number, "test", commentText({ body: "Start", quotes }));
     await forge.comment(loud.number, "test", commentText({ body: "Hello @victim" }));
     const mentioned = async () =>

@@ -43,6 +43,8 @@ test("a plan takes only the defaults that suit it", () => {
 test("the file's sandbox does not replace approvals, even in a follow-up, and the file cannot turn one off", () => {
   expect(read("do: { sandbox: true }").options).toEqual({ isConfined: true });
   expect(read("do: { sandbox: false }", { sandbox: true }).options).toEqual({ sandbox: true });
+  expect(read("do: { sandbox: false }").options).toEqual({});
+  expect(read("do: { sandbox: true }", { sandbox: false }).options).toEqual({ sandbox: false });
   const chosen = {
     coder: "claude",
     model: "opus",
@@ -57,8 +59,8 @@ test("the file's sandbox does not replace approvals, even in a follow-up, and th
       { run: { startedBy: "me" }, input: { chosen } } as never,
       given,
     );
-  expect(followUp({})).toMatchObject({ model: "opus", sandbox: false, isConfined: true });
-  expect(followUp({ coder: "gemini" })).toMatchObject({ model: undefined, sandbox: false, isConfined: true });
+  expect(followUp({})).toMatchObject({ model: "opus", sandbox: undefined, isConfined: true });
+  expect(followUp({ coder: "gemini" })).toMatchObject({ model: undefined, sandbox: undefined, isConfined: true });
 });
 
 test.each([
