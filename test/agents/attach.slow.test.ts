@@ -77,7 +77,7 @@ function cotalAttach(...args: string[]) {
   pty.onData((data) => screen.terminal.write(data));
   pty.onExit((exit) => ({ exitCode } = exit));
   onTestFinished(() => {
-    exitCode ?? pty.kill("SIGKILL");
+    if (exitCode === undefined) pty.kill("SIGKILL");
   });
   const exited = async (): Promise<number | undefined> => {
     await until("cotal attach exits", () => exitCode !== undefined || screen.text());

@@ -58,7 +58,7 @@ test.each([
   pty.onData((data) => (screen += data));
   pty.onExit((exit) => ({ exitCode } = exit));
   onTestFinished(() => {
-    exitCode ?? pty.kill("SIGKILL");
+    if (exitCode === undefined) pty.kill("SIGKILL");
   });
   await until("init asks", () => screen.includes("[y/N]") || screen);
   expect(npmArguments()).toBeUndefined();

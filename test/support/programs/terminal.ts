@@ -52,7 +52,7 @@ export function startTerminal(
       return exit?.signal ? 128 + exit.signal : exit?.exitCode;
     },
     kill: () => {
-      exit ?? pty.kill("SIGKILL");
+      if (exit === undefined) pty.kill("SIGKILL");
     },
   };
 }
