@@ -72,7 +72,7 @@ USER root
 RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh \
     sh /mnt/install.sh ca-certificates git git-lfs nftables && \
     git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
-    for id in $(seq 20000 26999); do \
+    for id in $(seq 20000 27999); do \
       if [ $id -lt 22000 ]; then home=/managed/.homes/$((20000 + id % 1000)); else home=/; fi; \
       echo "agent$id:x:$id:$id:Cotal agent:$home:/bin/bash" >> /etc/passwd; \
       echo "agent$id:x:$id:" >> /etc/group; \

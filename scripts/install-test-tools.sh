@@ -39,6 +39,7 @@ if runs '^test/((browser|container/long)/websocket|agents/a2a/behaviours)\.'; th
 if runs '^test/deploy/shellcheck\.'; then need shellcheck shellcheck; fi
 if runs "$NETWORK_TESTS"; then need ip iproute2; fi
 if runs '^test/spaces/power-cut/'; then need ip iproute2 && need /usr/sbin/mkfs.ext4 e2fsprogs && need pgrep procps; fi
+if runs '^test/launcher/task-firewall\.'; then need ip iproute2 && need /usr/sbin/nft nftables; fi
 if runs '^test/spaces/full-disk\.'; then need busybox busybox-static; fi
 if runs "$LANGUAGE_TESTS"; then
   for program in cargo cmake g++ meson perl phpunit rake; do need "$program" "$program"; done

@@ -1,12 +1,15 @@
 /**
  * Prints the nftables rules that keep tasks from reaching Prometheus and other managers under Compose. Those share a network
- * with the manager, and so may an operator's own services, such as a database for tests.
+ * with the manager, and so may an operator's own services, such as a database for tests. Someone else's code, which has a
+ * group of `UNTRUSTED_CLONE_IDS`, reaches only public addresses and those that the operator has listed.
  *
  * Containers' addresses change, so the rules name none. Prometheus and metrics are recognised by their ports. A task's other
  * packets to that network get a mark in their IP header, and every manager refuses packets with this mark.
  */
 import { networkInterfaces } from "node:os";
-import { CLONE_IDS, TASK_UIDS } from "../../services/manager/host/user-ids.ts";
+import { UNTRUSTED_NETWORKS } from "../../services/manager/changes/isolation/networks.ts";
+import { CLONE_IDS, TASK_UIDS, UNTRUSTED_CLONE_IDS } from "../../services/manager/host/user-ids.ts";
+import { nonPublicNetworks } from "../../services/manager/sandbox/networks.ts";
 
 const PROMETHEUS_PORT = 9090;
 const METRICS_PORT = 9464;
@@ -26,10 +29,24 @@ const networkRules = Object.values(networkInterfaces())
     ];
   });
 
+const ruleFor = (network: string, verdict: string): string =>
+  `${network.includes(":") ? "ip6" : "ip"} daddr ${network} ${verdict}`;
+
+const listed = process.env[UNTRUSTED_NETWORKS.env]?.trim();
+const allowed = listed ? UNTRUSTED_NETWORKS.schema.parse(listed) : [];
+const untrustedRules = [
+  ...allowed.map((network) => ruleFor(network, "return")),
+  ...nonPublicNetworks().map((network) => ruleFor(network, "reject")),
+];
+
 process.stdout.write(`table inet cotal {
+  chain untrusted {
+    ${untrustedRules.join("\n    ")}
+  }
   chain tasks {
     oif lo tcp dport ${METRICS_PORT} reject with tcp reset
     oif lo accept
+    meta skgid ${UNTRUSTED_CLONE_IDS.first}-${UNTRUSTED_CLONE_IDS.last} jump untrusted
     ip daddr { ${PRIVATE_NETWORKS} } tcp dport ${PUBLISHED_METRICS_PORTS} reject with tcp reset
     ${networkRules.join("\n    ")}
   }

@@ -4,6 +4,7 @@ import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/set
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { ORIGINS_VARIABLE, parseOrigins } from "../../shared/agents/programs/a2a-server.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
+import { UNTRUSTED_NETWORKS } from "./changes/isolation/networks.ts";
 import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
 import { DEFAULT_KEEP_FAILED_SECONDS, DEFAULT_STANDBY_SECONDS } from "./host/run-agents/limits.ts";
 
@@ -72,7 +73,7 @@ const SETTINGS = {
   homes: setting<string | undefined>({
     env: "COTAL_MANAGER_HOMES",
     schema: line.optional(),
-    doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 26999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
+    doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 27999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
   }),
   isolation: setting<"all" | "untrusted" | undefined>({
@@ -81,6 +82,7 @@ const SETTINGS = {
     doc: "Which tasks get a clone that they cannot leave, if agents have their own users: `all`, which is the default, or only those with `untrusted` code. The others can then write the workspace, and each other's worktrees.",
     example: "untrusted",
   }),
+  untrustedNetworks: UNTRUSTED_NETWORKS,
   acceptedGitSettings: setting<string | undefined>({
     env: "COTAL_MANAGER_ACCEPTED_GIT_SETTINGS",
     schema: line.optional(),

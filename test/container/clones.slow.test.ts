@@ -156,6 +156,9 @@ test.each([
   const [base, commit] = commits.split("\n");
   await diff("review", { review: { base, commit }, untrusted: "confined" });
   const copy = await step("reviewer", { run: "run", worktree: "review", agent });
+  // The firewall recognises someone else's code by its group.
+  expect(Number(await inTask("review", "id -g"))).toBeGreaterThanOrEqual(27_000);
+  expect(Number(await asRoot(`stat -c %g ${copy}`))).toBeLessThan(27_000);
   await inTask("review", `test -e .env; touch planted; ! touch ${copy}/planted`);
   expect(await asRoot(`cd ${copy}; find . -name .git -prune -o ! -type d -print | sort | xargs`)).toBe(files);
 });

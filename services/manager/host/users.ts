@@ -30,7 +30,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { unlessFailing } from "../../../shared/core/files.ts";
 import type { OsUser } from "../runner/control/protocol.ts";
 import { killListed, killUser, removeTree } from "./leftovers.ts";
-import { CLONE_IDS, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
+import { type IdRange, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
 import { removeTemporaryFiles, setTemporaryFilesAside } from "./temporary-files.ts";
 
 const SLOTS = idsOf(WORKSPACE_UIDS);
@@ -44,7 +44,7 @@ export type AgentUsers = {
   /** How many more users can be acquired, in all spaces of the manager together. */
   readonly countFree: () => number;
   /** Reserves an id for a directory that exists. */
-  readonly acquireCloneId: (path: string) => number;
+  readonly acquireCloneId: (path: string, ids: IdRange) => number;
   /** Kills the clone's processes, and deletes these directories of it. */
   readonly releaseCloneId: (id: number, directories: readonly string[]) => Promise<void>;
 };
@@ -88,7 +88,7 @@ export function agentUsers(homes: string): AgentUsers {
       unlinkSync(join(homes, linkName(slot)));
     },
     countFree: () => freeUserSlots(homes).length,
-    acquireCloneId: (path) => reserveCloneId(homes, path),
+    acquireCloneId: (path, ids) => reserveCloneId(homes, path, ids),
     releaseCloneId: async (id, directories) => {
       killListed("gid", id);
       await killUser(id);
@@ -129,9 +129,9 @@ function reserveSlot(homes: string, directory: string): number {
   return slot;
 }
 
-function reserveCloneId(homes: string, path: string): number {
+function reserveCloneId(homes: string, path: string, ids: IdRange): number {
   const links = new Set(readdirSync(homes).filter((name) => existsSync(join(homes, name))));
-  const free = idsOf(CLONE_IDS).filter((id) => !links.has(cloneLinkName(id)));
+  const free = idsOf(ids).filter((id) => !links.has(cloneLinkName(id)));
   const id = free.length === 0 ? undefined : free[randomInt(free.length)];
   if (id === undefined) {
     const next = "remove the worktrees that you no longer need with cotal run worktree remove";

@@ -6,31 +6,11 @@ import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { BlockList, type Socket, connect, isIP } from "node:net";
-import { networkInterfaces } from "node:os";
 import { type Duplex, pipeline } from "node:stream";
 import { allowsHost, loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
+import { LOCAL, nonPublicNetworks } from "./networks.ts";
 
 const MAX_CONNECTIONS = 512;
-
-/** A listed name must not lead to this machine or to a cloud's metadata service. */
-const LOCAL = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/127", "fe80::/10"];
-/** Besides private networks, these are carriers' and VPNs' addresses, Azure's host, multicast, and IPv4 inside IPv6. */
-const PRIVATE = [
-  "10.0.0.0/8",
-  "172.16.0.0/12",
-  "192.168.0.0/16",
-  "fc00::/7",
-  "fec0::/10",
-  "100.64.0.0/10",
-  "192.0.0.0/24",
-  "198.18.0.0/15",
-  "168.63.129.16/32",
-  "224.0.0.0/3",
-  "ff00::/8",
-  "::/96",
-  "64:ff9b::/32",
-  "2002::/16",
-];
 
 const familyOf = (address: string): "ipv4" | "ipv6" => (isIP(address) === 6 ? "ipv6" : "ipv4");
 
@@ -41,11 +21,7 @@ function isInAny(networks: readonly string[], address: string): boolean {
   return list.check(address, familyOf(address));
 }
 
-/** This machine and its neighbours can have public addresses, as is usual with IPv6. */
-function isPublic(address: string): boolean {
-  const attached = Object.values(networkInterfaces()).flatMap((all = []) => all.flatMap(({ cidr }) => cidr ?? []));
-  return !isInAny([...LOCAL, ...PRIVATE, ...attached], address);
-}
+const isPublic = (address: string): boolean => !isInAny(nonPublicNetworks(), address);
 
 class Blocked extends Error {}
 

@@ -12,9 +12,11 @@ import { dirname, join, resolve } from "node:path";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { readText } from "../../../../shared/changes/setup/files.ts";
 import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { removeTree } from "../../host/leftovers.ts";
+import { OWN_CLONE_IDS, UNTRUSTED_CLONE_IDS } from "../../host/user-ids.ts";
 import type { AgentUsers } from "../../host/users.ts";
 import { commonDirectory } from "../../sandbox/repository.ts";
 import { type Git, gitProgram, unlessGitFails, withWorktreeList } from "../processes/git.ts";
@@ -29,7 +31,10 @@ const NO_FIREWALL: Problem = {
   next: "read the start of its log; it needs the capability NET_ADMIN and a kernel with nftables",
 };
 
-type Checkout = Pick<Worktree, "repository" | "path">;
+/** The variable comes from the container's `start-manager.sh`. */
+const lacksFirewall = (): boolean => process.env["TASK_FIREWALL_FAILED"] !== undefined;
+
+type Checkout = Pick<Worktree, "repository" | "path"> & Pick<WorktreeRecord, "untrusted">;
 type Settings = {
   readonly users: AgentUsers;
   readonly workspace: string;
@@ -57,9 +62,9 @@ export class Clones {
     createSharedFolder(settings.root);
   }
 
-  /** Returns what `cotal doctor` reports. The variable comes from the container's `start-manager.sh`. */
+  /** Returns what `cotal doctor` reports. */
   async problems(): Promise<Problem[]> {
-    return [...(await this.#inspect()), ...(process.env["TASK_FIREWALL_FAILED"] === undefined ? [] : [NO_FIREWALL])];
+    return [...(await this.#inspect()), ...(lacksFirewall() ? [NO_FIREWALL] : [])];
   }
 
   /** Whether a checkout of a task must be a clone. */
@@ -80,10 +85,14 @@ export class Clones {
   /** Creates a clone without files. Its `HEAD` is one of the repository's branches, or else a commit. */
   async create(checkout: Checkout, head: { readonly branch: string } | { readonly commit: string }): Promise<void> {
     const { path } = checkout;
+    if (isConfined(checkout) && lacksFirewall()) {
+      const problem = "cannot run someone else's code: the manager's firewall rules could not be loaded";
+      throw notExecuted(ErrorCode.FailedPrecondition, problem, "run cotal doctor, or accept the risk with --trust");
+    }
     await this.#protectSurroundings(checkout);
     // Not recursive, so that it fails if an agent has taken the name.
     for (const directory of [path, scratchOf(path)]) mkdirSync(directory, { mode: 0o700 });
-    this.#restrict(path);
+    this.#restrict(checkout);
     await this.#init(checkout, join(path, ".git"));
     if ("branch" in head) await this.#git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${head.branch}`]);
     else await this.#git.run(path, ["update-ref", "--no-deref", "HEAD", head.commit]);
@@ -105,7 +114,7 @@ export class Clones {
     const { repository, path } = checkout;
     await this.#protectSurroundings(checkout);
     mkdirSync(scratchOf(path), { recursive: true });
-    const id = this.#restrict(path);
+    const id = this.#restrict(checkout);
     for (const directory of [path, scratchOf(path)]) await giveToClone(directory, id);
 
     const old = linkedGitDirectory(checkout);
@@ -136,8 +145,10 @@ export class Clones {
     this.#isRootClosed = true;
   }
 
-  #restrict(path: string): number {
-    const id = cloneIdOf(path) ?? this.#settings.users.acquireCloneId(path);
+  #restrict(checkout: Checkout): number {
+    const { path } = checkout;
+    const ids = isConfined(checkout) ? UNTRUSTED_CLONE_IDS : OWN_CLONE_IDS;
+    const id = cloneIdOf(path) ?? this.#settings.users.acquireCloneId(path, ids);
     for (const directory of [path, scratchOf(path)]) restrictToClone(directory, id);
     return id;
   }
@@ -147,6 +158,8 @@ export class Clones {
     await this.#git.program("/", init, { worksOn: path }, `cloning into ${path}`);
   }
 }
+
+const isConfined = ({ untrusted }: Checkout): boolean => untrusted !== undefined && untrusted.isAccepted !== true;
 
 const belongsToRoot = (path: string): boolean =>
   existsSync(path) && realPath(path) === path && lstatSync(path).uid === 0;

@@ -64,7 +64,7 @@ export async function ensureReviewerCopy(
   tools.copies.add(copy);
   try {
     await discardCheckout(tools, copy);
-    await addCheckout(tools, copy, { commit });
+    await addCheckout(tools, copy, { commit }, { isReviewerCopy: true });
     const input = [...(await withheldFiles(tools, record, commit, personas)), DIFF_FILE].join("\0");
     await tools.git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input }, "rm");
     await tools.git.run(path, [...GIT_DIFF, `--output=${join(path, DIFF_FILE)}`, start, commit, "--"]);

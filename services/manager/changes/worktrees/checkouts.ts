@@ -76,10 +76,12 @@ function worktreeArguments(head: Head): string[] {
   return head.start === undefined ? [head.branch] : ["--no-track", "-b", head.branch, head.start];
 }
 
+/** No code runs in a reviewer's copy, and its agent must reach its model, which can be on a private network. */
 export async function addCheckout(
   { git, spares, clones }: Tools,
   { repository, path, untrusted }: Checkout & Pick<WorktreeRecord, "untrusted">,
   head: Head,
+  { isReviewerCopy = false } = {},
 ): Promise<void> {
   const folder = dirname(path);
   // Git's user writes the file, because agents could replace a directory of the path with a link.
@@ -92,7 +94,7 @@ export async function addCheckout(
   if (clones !== undefined && isClone) {
     if ("branch" in head && head.start !== undefined)
       await withWorktreeList(() => git.run(repository, ["branch", "--no-track", head.branch, String(head.start)]));
-    await clones.create({ repository, path }, head);
+    await clones.create({ repository, path, untrusted: isReviewerCopy ? undefined : untrusted }, head);
     return discardChanges(git, path);
   }
   const what = worktreeArguments(head);
