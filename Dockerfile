@@ -5,7 +5,7 @@
 #   KIND=core      for the other daemons, the trust program and the CLI: only Node, OpenSSL and Cotal
 
 ARG KIND=manager
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 # Any image that is based on Debian 12, Ubuntu 22.04 or a later release. See docs/operate/agent-host.md.
 ARG MANAGER_BASE_IMAGE=$NODE_IMAGE
 
@@ -69,8 +69,9 @@ RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh sh /
 FROM $MANAGER_BASE_IMAGE AS manager
 USER root
 # Agents and their worktrees need Git. They run under the ids of services/manager/host/user-ids.ts.
+# Node needs libatomic, which another base image may lack.
 RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh \
-    sh /mnt/install.sh ca-certificates git git-lfs nftables && \
+    sh /mnt/install.sh ca-certificates git git-lfs libatomic1 nftables && \
     git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
     for id in $(seq 20000 27999); do \
       if [ $id -lt 22000 ]; then home=/managed/.homes/$((20000 + id % 1000)); else home=/; fi; \

@@ -310,8 +310,8 @@ services:
     build:
       context: .
       args:
-        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
-        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:26-bookworm-slim}
+        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:26-bookworm-slim}}
         APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
         NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
     command:

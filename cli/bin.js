@@ -1,6 +1,13 @@
 #!/usr/bin/env node
 // A checkout always runs the source. An installed package contains only the build.
-import { existsSync } from "node:fs";
+import "./require-node.js";
 
-if (existsSync(new URL("main.ts", import.meta.url))) await import("./from-source.js");
-else await import("#cli");
+const { existsSync } = process.getBuiltinModule("node:fs");
+
+if (existsSync(new URL("main.ts", import.meta.url))) {
+  const cache = process.env.NODE_COMPILE_CACHE ?? `${import.meta.dirname}/../node_modules/.cache/cotal`;
+  process.getBuiltinModule("node:module").enableCompileCache(cache);
+  await import("./main.ts");
+} else {
+  await import("#cli");
+}

@@ -18,8 +18,8 @@ services:
     build: &with-programs
       context: ..
       args:
-        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
-        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:26-bookworm-slim}
+        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:26-bookworm-slim}}
         APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
         NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
 
@@ -35,7 +35,7 @@ services:
       context: ..
       args:
         KIND: core
-        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:26-bookworm-slim}
   trust-base: *small-image
   trust-core-base: *small-image
   trust-manager-core: *small-image

@@ -1,6 +1,6 @@
 # What an application's containers.yaml can extend. This is not an overlay. See docs/operate/application.md.
 services:
-  # Has Node 24 and the package `cotal`.
+  # Has Node 26 and the package `cotal`.
   container:
     image: ${COTAL_CORE_IMAGE:-${COTAL_IMAGE:-${COMPOSE_PROJECT_NAME}-core:local}}
     extends: { file: images.yml, service: "policy${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }

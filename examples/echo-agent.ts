@@ -1,12 +1,12 @@
 /**
  * An agent that echoes direct messages and greets anyone who mentions it.
  *
- *     npx node examples/echo-agent.ts
+ *     node examples/echo-agent.ts
  *
  * It runs as the signed-in user's actor `echo`. To use a credentials file instead:
  *
  *     cotal mint --owner acme --actor echo --subscribe general --publish general --out echo.creds
- *     npx node examples/echo-agent.ts nats://127.0.0.1:4222 echo.creds
+ *     node examples/echo-agent.ts nats://127.0.0.1:4222 echo.creds
  */
 import { connect } from "cotal";
 import { signedIn } from "cotal/signed-in";

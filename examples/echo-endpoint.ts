@@ -2,11 +2,11 @@
  * A custom endpoint with two typed commands. To run it:
  *     cotal endpoint assign com.example.echo --owner me
  *     cotal actor grant echo --capability serve
- *     npx node examples/echo-endpoint.ts
+ *     node examples/echo-endpoint.ts
  *
  * To use a credentials file instead:
  *     cotal mint --owner acme --actor echo --capability serve --out echo.creds
- *     npx node examples/echo-endpoint.ts nats://127.0.0.1:4222 echo.creds
+ *     node examples/echo-endpoint.ts nats://127.0.0.1:4222 echo.creds
  *
  * Any actor with the capability `com.example.echo` can then call it:
  *     cotal call com.example.echo say --args '{"text":"hello"}'

@@ -1,7 +1,7 @@
 /**
  * Alice lends Bob one command of an endpoint, and takes it back. Start `echo-endpoint.ts` first, then:
  *     cotal actor grant alice --capability com.example.echo
- *     npx node examples/lend-handle.ts
+ *     node examples/lend-handle.ts
  */
 import { connect } from "cotal";
 import { signedIn } from "cotal/signed-in";

@@ -2,6 +2,7 @@
 # Usage: scripts/install-test-tools.sh TEMPORARY_DIRECTORY <FILES
 # Installs the tools that the test files on standard input need, and prints the variables that locate them.
 # It is written for Debian, and uses sudo unless it runs as root. A tool that is already there is left alone.
+# The examples' tests also need Python 3.15 and Go 1.27, which it does not install.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 files=$(cat)
@@ -19,7 +20,7 @@ has() { command -v "$1" >/dev/null; }
 provide() { printf 'export %s=%q\n' "$1" "$2" >&3; }
 as_root() { if ((EUID == 0)); then "$@"; else sudo -n "$@"; fi; }
 can_build_base_images() { ((EUID == 0)) && grep -qs '^12\.' /etc/debian_version && [[ $(uname -m) == x86_64 ]]; }
-lacks_registry() { ! timeout 30 docker manifest inspect node:24-bookworm-slim &>/dev/null; }
+lacks_registry() { ! timeout 30 docker manifest inspect node:26-bookworm-slim &>/dev/null; }
 
 packages=()
 # Usage: need PROGRAM PACKAGE...
@@ -94,19 +95,8 @@ if runs '^test/container/' && [[ ! -v COTAL_TEST_DOCKER_SETUP ]] && can_build_ba
   provide COTAL_TEST_DOCKER_SETUP "$PWD/scripts/offline-images.sh"
 fi
 
-if runs '^test/package/node-26\.' && [[ -z ${NODE_26_BIN:-} ]]; then
-  micromamba create -qy -p "$1/node26" --override-channels -c conda-forge nodejs=26
-  provide NODE_26_BIN "$1/node26/bin/node"
-fi
-
-if runs '^test/conformance/go-client' && [[ -z ${GO_BIN:-} && -e /etc/debian_version ]]; then
-  go=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/cotal/debian-go
-  scripts/debian-go.sh "$go"
-  provide GO_BIN "$go/go"
-fi
-
 if runs "$NATS_PYTHON_TESTS" && [[ -z ${NATS_PYTHON_BIN:-} ]]; then
-  /usr/bin/python3 -m venv node_modules/.python
+  python3.15 -m venv --clear node_modules/.python
   node_modules/.python/bin/pip install -q --disable-pip-version-check -r examples/python-client/requirements.txt
   provide NATS_PYTHON_BIN "$PWD/node_modules/.python/bin/python"
 fi

@@ -1,14 +1,13 @@
 /*
- * npm's `prepare` hook. It provides a Node that runs the source, and builds the package when it is packed, published,
- * or installed from a clone or a git URL.
+ * npm's `prepare` hook. It builds the package when it is packed, published, or installed from a clone or a git URL.
  *
  * npm also runs the hook for `npm ci` and `npx cotal` in a checkout. A checkout runs the source and may lack the
  * development dependencies, so nothing is built there.
  */
+import "../cli/require-node.js";
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { installNode } from "./install-node.js";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const { env } = process;
@@ -28,11 +27,7 @@ if (isGlobal || (needsBuild && !existsSync(join(ROOT, "node_modules")))) {
   run("npm", "install", ...local, "--include=dev", "--include=optional", "--ignore-scripts", "--no-audit", "--no-fund");
 }
 
-const node = await installNode(ROOT);
-if (needsBuild) {
-  if (node === undefined) process.exit(1);
-  run(node, join(ROOT, "scripts", "build.ts"));
-}
+if (needsBuild) run(process.execPath, join(ROOT, "scripts", "build.ts"));
 
 /**
  * Leaves standard output to npm, which prints the tarball's name there.

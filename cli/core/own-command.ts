@@ -23,13 +23,11 @@ export function ownCommand(
     .filter((folder) => folder !== "" && basename(folder) !== ".bin")
     .map((folder) => join(folder, "cotal"))
     .find((file) => existsSync(file));
-  // On an old Node, a checkout's `bin.js` starts `main.ts` in a second process.
-  const program = basename(script) === "main.ts" ? join(dirname(script), "bin.js") : script;
-  if (onPath !== undefined && existsSync(program) && realpathSync(onPath) === realpathSync(program)) return "cotal";
+  if (onPath !== undefined && existsSync(script) && realpathSync(onPath) === realpathSync(script)) return "cotal";
   if (isFoundByNpx(resolve(directory))) return "npx cotal";
   // Some package managers install a wrapper script instead of a link.
   if (onPath !== undefined) return "cotal";
-  return basename(program) === "cotal" ? shellQuote(program) : `node ${shellQuote(program)}`;
+  return basename(script) === "cotal" ? shellQuote(script) : `node ${shellQuote(script)}`;
 }
 
 function isFoundByNpx(directory: string): boolean {

@@ -13,7 +13,7 @@ import { lazyShapes } from "./lazy-shapes.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
-export const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node20" } } as const;
+export const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node26" } } as const;
 
 /** Imported only for a WebSocket address. It looks for optional native modules, which a bundle cannot resolve. */
 const WEBSOCKET = "ws";
@@ -40,7 +40,7 @@ export const ASCII_OUTPUT = {
   comments: { legal: true, annotation: false, jsdoc: false },
 } as const;
 
-/** CommonJS is the only format for which Node 20 offers V8's code cache. It rules out top-level `await`. */
+/** `loaders/code-cache.ts` needs CommonJS, because `vm`'s modules need a flag. That rules out top-level `await`. */
 const CACHEABLE = { ...ASCII_OUTPUT, format: "cjs", strict: true, dynamicImportInCjs: false } as const;
 
 /** `asciiOnly` leaves licence comments as they are, and one other character doubles the memory of a chunk's source. */

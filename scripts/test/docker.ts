@@ -49,7 +49,7 @@ function useLocalImages(root: string): boolean {
   const binary = realpathSync(broker);
   const input = [
     // Debian's build of nats-server needs glibc.
-    "FROM node:24-bookworm-slim",
+    "FROM node:26-bookworm-slim",
     `COPY --from=${LOCAL_IMAGES.COTAL_BROKER_IMAGE} /bin/busybox /usr/local/bin/wget`,
     `COPY --chmod=755 ${basename(binary)} /usr/local/bin/nats-server`,
     'ENTRYPOINT ["nats-server"]',
@@ -64,7 +64,7 @@ export function alertmanagerImage(root: string): string {
   const pinned = /COTAL_ALERTMANAGER_IMAGE:-([^}]+)/.exec(overlay)?.[1] ?? "";
   if (dockerSucceeds("image", "inspect", pinned) || dockerSucceeds("pull", pinned)) return pinned;
   const input = [
-    "FROM node:24-bookworm-slim",
+    "FROM node:26-bookworm-slim",
     "RUN apt-get update -qq && apt-get install -qq --no-install-recommends prometheus-alertmanager wget",
     "RUN ln -s prometheus-alertmanager /usr/bin/alertmanager && install -d -o nobody /alertmanager",
   ].join("\n");

@@ -90,7 +90,7 @@ const INSTALLED: Benches = {
   "cluster-neighbour": clusterNeighbour,
 };
 
-/** These run the source, or a build of their own, on the checkout's Node. */
+/** These run the source, or a build of their own. */
 const FROM_CHECKOUT: Benches = {
   "idle-daemons": idle,
   call,

@@ -24,7 +24,6 @@ import { keyFromSeed, keyIdOf } from "../../shared/delegation/client/index.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
 
-/** `scripts/debian-go.sh` makes one for a machine without the Go module proxy. */
 const GO = process.env["GO_BIN"] ?? "go";
 const hasGo = spawnSync(GO, ["version"]).status === 0;
 const NO_COPIES = "an open space stores no copies for offline members";
@@ -240,7 +239,7 @@ describe.runIf(hasGo || process.env["CI"] === "true")("the Go client", () => {
     folder = mkdtempSync(join(tmpdir(), "cotal-go-"));
     program = join(folder, "go-client");
     writeFileSync(join(folder, "helper.md"), personaText("agent: scripted"));
-    // The example has no go.sum, so Go must be allowed to write one. Debian's wrapper sets its own flags.
+    // The example has no go.sum, so Go must be allowed to write one.
     const cwd = join(import.meta.dirname, "..", "..", "examples", "go-client");
     await execa(GO, ["build", "-o", program, "."], { cwd, env: { GOFLAGS: "-mod=mod" } });
   }, 600_000);

@@ -53,7 +53,7 @@ test("programs that are started by their source paths run the build, with its co
 });
 
 test("the manager's image adds at most 200 MB to its base", STARTS, async () => {
-  const base = process.env["COTAL_NODE_IMAGE"] ?? "node:24-bookworm-slim";
+  const base = process.env["COTAL_NODE_IMAGE"] ?? "node:26-bookworm-slim";
   // A build does not list its base among the images.
   if ((await inImage({ reject: false })`docker image inspect ${base}`).failed) await inImage`docker pull ${base}`;
   const bytes = async (image: string): Promise<number> => {

@@ -1,4 +1,4 @@
-/** Uses `cotal-client` from an empty project, on the machine's Node and on the checkout's. */
+/** Uses `cotal-client` from an empty project. */
 import { once } from "node:events";
 import { globSync, lstatSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -71,7 +71,7 @@ test("it has the licence, and the notices of the libraries that it bundles", () 
     expect(notices).toContain(readFileSync(join(MODULES, name, "LICENSE"), "utf8").trim());
 });
 
-test("install.md names the script that packs it, and the version of the addon that Node 20 needs", () => {
+test("install.md names the script that packs it, and the version of the addon", () => {
   expect(blockWith("start/install.md", "cotal-client-")).toContain("npm run pack:client");
   const addon = `${LOCK_ADDON}@${manifest.dependencies[LOCK_ADDON]}`;
   documentedCommand("start/install.md", `npm install ${addon}`);
@@ -87,19 +87,16 @@ test("the types of every module check", async () => {
     module: "NodeNext",
     target: "ES2022",
     types: ["node"],
-    typeRoots: [join(MODULES, "@types-node20")],
+    typeRoots: [join(MODULES, "@types")],
   };
   writeFileSync(inProject("tsconfig.json"), JSON.stringify({ compilerOptions, files: ["greeter.ts", "modules.ts"] }));
   // This also writes greeter.js for the tests below.
   expect(await project.run(process.execPath, join(MODULES, "typescript", "bin", "tsc"))).toBe("");
 });
 
-describe.each([
-  ["the machine's Node", "node"],
-  ["the checkout's Node", process.execPath],
-])("on %s", (_name, node) => {
+describe("in a program", () => {
   const start = (args: string[], env = {}) =>
-    execa(node, args, {
+    execa("node", args, {
       cwd: project.directory,
       env: { ...project.env, COTAL_STATE: space.state, ...env },
       extendEnv: false,
@@ -131,9 +128,9 @@ describe.each([
   });
 
   test("the program of its README runs", async () => {
-    save("hello.mjs", codeBlocks("exports/client-package/README.md")[0].text.replace("green", `green on ${node}`));
+    save("hello.mjs", codeBlocks("exports/client-package/README.md")[0].text);
     await run("hello.mjs");
-    expect((await space.run("history", "general")).out).toContain(`The build is green on ${node}.`);
+    expect((await space.run("history", "general")).out).toContain("The build is green.");
   });
 
   test("a program sends and receives over WebSocket", async () => {

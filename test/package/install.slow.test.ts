@@ -189,7 +189,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       module: "NodeNext",
       target: "ES2022",
       types: ["node"],
-      typeRoots: [join(MODULES, "@types-node20")],
+      typeRoots: [join(MODULES, "@types")],
     };
     const files = ["greeter.ts", "types.ts"];
     writeFileSync(join(project.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, files }));

@@ -1,4 +1,4 @@
-/** Follows docs/start/install.md and the tutorials as written, in a user's shell with the machine's Node and a new home directory. */
+/** Follows docs/start/install.md and the tutorials as written, in a user's shell with a new home directory. */
 import { cpSync, existsSync, readdirSync, symlinkSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
@@ -46,7 +46,6 @@ export async function newUser() {
     GIT_CONFIG_GLOBAL: join(home, ".gitconfig"),
     npm_config_prefix: join(home, "global"),
     COTAL_BROKER_MIRROR: url,
-    NODEJS_ORG_MIRROR: url,
   };
   const shell = async (line: string, cwd = home) =>
     (await execa("bash", ["-ec", line], { cwd, env, extendEnv: false, stdin: "ignore" })).stdout;

@@ -1,6 +1,6 @@
 /** npm's `prepare` hook, in a package whose build only writes a file. git-url.long.test.ts does the real build. */
 import { cpSync, existsSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { scratchDirectory } from "../upgrade/release.ts";
@@ -9,13 +9,12 @@ import { newUser, installLine } from "./new-user.ts";
 
 function createSource() {
   const source = scratchDirectory();
-  for (const file of ["prepare.js", "install-node.js"]) {
-    cpSync(join(import.meta.dirname, "..", "..", "scripts", file), join(source, "scripts", file));
+  for (const file of ["scripts/prepare.js", "cli/require-node.js"]) {
+    cpSync(join(import.meta.dirname, "..", "..", file), join(source, file));
   }
   const build = `import fs from "node:fs"; fs.mkdirSync("dist", { recursive: true }); fs.writeFileSync("dist/built", "");`;
   writeFileSync(join(source, "scripts", "build.ts"), build);
-  // With a Node that is new enough, the hook downloads none.
-  const scripts = { prepare: `PATH="${dirname(process.execPath)}:$PATH" ${manifest.scripts.prepare}` };
+  const scripts = { prepare: manifest.scripts.prepare };
   const { name, version, type, files } = manifest;
   writeFileSync(join(source, "package.json"), JSON.stringify({ name, version, type, files, scripts }));
   return source;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { runningStack } from "../../shared/local/stack-record.ts";
-import { type Item, cli, processesUsing, matching, oldNode, startCli, textsOf } from "../support/programs/cli.ts";
+import { type Item, cli, processesUsing, matching, startCli, textsOf } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type ForegroundSpace, createForegroundSpace, ctrlC } from "../support/spaces/foreground.ts";
 import { longOnly } from "../support/harness/long-only.ts";
@@ -42,15 +42,12 @@ describe("startup and shutdown", () => {
     });
   });
 
-  test.skipIf(oldNode() === undefined)("A.01: starts from an older Node and counts one Ctrl-C once", async () => {
-    const node = oldNode() ?? "";
-    const running = await space.foreground({ node });
-    const sent = await cli(["send", "general", "x", "--as", "alice", "--state", space.state], { node });
-    const usage = await cli(["send"], { node });
+  test("A.01: a Ctrl-C that a wrapper such as npm repeats counts once", async () => {
+    const running = await space.foreground();
     ctrlC(running);
+    running.process.kill("SIGINT");
     const ran = await running.ended;
-    expect([sent.code, usage.code, ran.code]).toEqual([0, 2, 0]);
-    expect(ran.items().at(-1)?.kind).toBe("stopped");
+    expect([ran.code, ran.items().at(-1)?.kind]).toEqual([0, "stopped"]);
     await space.expectNothingLeft();
   });
 

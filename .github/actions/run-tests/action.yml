@@ -11,8 +11,14 @@ runs:
   steps:
     - uses: actions/setup-node@v4
       with:
-        # The package's tests use the Node on PATH, which should be the oldest supported one.
-        node-version: 20
+        node-version: 26
+    - uses: actions/setup-python@v5
+      with:
+        python-version: "3.15"
+    - uses: actions/setup-go@v5
+      with:
+        go-version-file: examples/go-client/go.mod
+        cache: false
     - uses: mamba-org/setup-micromamba@v2
     - name: Allow the user namespaces that the sandbox needs
       shell: bash

@@ -79,7 +79,7 @@ function managerService(forge: string, manager: Manager): object {
     pull_policy: "never",
     build: {
       args: {
-        MANAGER_BASE_IMAGE: manager.baseImage || "${COTAL_NODE_IMAGE:-node:24-bookworm-slim}",
+        MANAGER_BASE_IMAGE: manager.baseImage || "${COTAL_NODE_IMAGE:-node:26-bookworm-slim}",
         APT_PACKAGES: manager.packages ?? "",
       },
     },

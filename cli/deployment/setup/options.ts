@@ -53,7 +53,7 @@ const LOGIN = /^[\w.-]{1,64}$/;
 /** A name or an IPv4 address, such as `cotal.example.com`. */
 const PRESETS = [...Object.keys(PROGRAMS), "scripted"];
 const HOST = /^[A-Za-z0-9][A-Za-z0-9.-]*$/;
-/** Such as `python:3.13-bookworm`, or nothing. */
+/** Such as `python:3.15-bookworm`, or nothing. */
 const IMAGE = /^(?:\w[\w./:@-]*)?$/;
 /** Such as `python3 g++`, or nothing. */
 const PACKAGES = /^(?:[a-z0-9][\w.+:=~-]* *)*$/;
@@ -97,7 +97,7 @@ export const parse = {
   host: matching(HOST, "a host name or an IPv4 address", "agents.example.com"),
   repositories: listOf((text) => matching(REPOSITORY_NAME, "a repository", "acme/shop")(text.replace(/\.git$/, ""))),
   members: listOf(matching(LOGIN, "a user name", "alice,bob")),
-  baseImage: matching(IMAGE, "the name of an image", "python:3.13-bookworm"),
+  baseImage: matching(IMAGE, "the name of an image", "python:3.15-bookworm"),
   packages: (text: string) =>
     matching(PACKAGES, "a list of packages", '"python3 make"')(text.replaceAll(",", " ").trim()),
   branch: matching(BRANCH, "a branch", "main"),

@@ -1,6 +1,6 @@
 /**
  * Runs CommonJS bundles with V8's code cache, which avoids parsing and compiling at each start. Unlike Node's own
- * compile cache, it works on Node 20 and includes the functions that were compiled on their first call.
+ * compile cache, it includes the functions that were compiled on their first call.
  *
  * Invariants
  * 1. The cache is executable code, so it is stored beside the bundle. A read-only installation runs without one.

@@ -69,7 +69,6 @@ export function tryLock(path: string): Release | undefined {
   }
 }
 
-/** Run test/package on Node 20 before upgrading the addon: version 1.6.0 crashes there. */
 function loadAddon(path: string): Addon {
   try {
     return createRequire(import.meta.url)("fs-native-extensions") as Addon;
@@ -82,7 +81,7 @@ function loadAddon(path: string): Addon {
       {
         outcome: Outcome.NotExecuted,
         next: isMissing
-          ? "run npm install fs-native-extensions@1.5.0"
+          ? "run npm install fs-native-extensions@1.6.0"
           : "use macOS, or a Linux with glibc such as Debian, on x64 or arm64; Alpine is not supported",
         cause,
       },

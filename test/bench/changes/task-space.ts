@@ -7,7 +7,6 @@ import { execa } from "execa";
 import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { createRepository, git } from "../../support/changes/repository.ts";
-import { programNode } from "../../support/programs/programs.ts";
 import { timed } from "../support/rounds.ts";
 
 /** Shell commands: the coder's turn, and the tests. */
@@ -19,7 +18,7 @@ const QUESTION = "[l] later: ";
 
 /** The terminal of the tests polls, which would add to the time. */
 function runAndApprove(args: string[], options: IPtyForkOptions): Promise<void> {
-  const terminal = spawn(programNode(), args, { cols: 120, ...options });
+  const terminal = spawn(process.execPath, args, { cols: 120, ...options });
   let screen = "";
   terminal.onData((data) => {
     const hadAsked = screen.includes(QUESTION);
@@ -67,7 +66,7 @@ export async function startTaskSpace(cleanup: AsyncDisposableStack, program: str
   const own = { COTAL_STATE: state, COTAL_MANAGER_WORKTREES: join(root, "worktrees") };
   // Every Node process would parse these certificates, which most machines do not have.
   const env = { ...process.env, ...own, COTAL_NOTIFY_DESKTOP: "off", NODE_EXTRA_CA_CERTS: "" };
-  const cotal = (...args: string[]) => execa(programNode(), [program, ...args], { cwd, env });
+  const cotal = (...args: string[]) => execa(process.execPath, [program, ...args], { cwd, env });
   const port = await freePort();
   await cotal("up", "--detach", "--port", String(port));
   cleanup.defer(async () => {

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
-import { programNode } from "../../support/programs/programs.ts";
 import { pause } from "../live/jobs.ts";
 import { INSTALLED_CLI } from "../support/installation.ts";
 import { type Report, benchLine } from "../support/line.ts";
@@ -50,7 +49,7 @@ async function measure(settleMs: number, measureMs: number): Promise<Figures> {
   const time = async (...args: string[]): Promise<number> => {
     // Every Node process would parse these certificates, which most machines do not have.
     const options = { cwd: project, env: { COTAL_NOTIFY_DESKTOP: "off", NODE_EXTRA_CA_CERTS: "" } };
-    return (await execa(programNode(), [INSTALLED_CLI, ...args, "--state", state], options)).durationMs;
+    return (await execa(process.execPath, [INSTALLED_CLI, ...args, "--state", state], options)).durationMs;
   };
   cleanup.defer(async () => {
     await time("down");

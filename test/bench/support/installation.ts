@@ -1,4 +1,4 @@
-/** Makes a benchmark run Cotal as a user has it: installed from the tarball, on the machine's Node, with no tuning. */
+/** Makes a benchmark run Cotal as a user has it: installed from the tarball, with no tuning. */
 import { existsSync, mkdirSync, statfsSync, symlinkSync } from "node:fs";
 import { availableParallelism, cpus, tmpdir, totalmem } from "node:os";
 import { join, resolve } from "node:path";
@@ -10,7 +10,7 @@ import {
   packTarball,
   projectAt,
 } from "../../support/programs/installed-package.ts";
-import { BUILD_DIRECTORY, INSTALLED_NODE, isInstalled, programNode } from "../../support/programs/programs.ts";
+import { BUILD_DIRECTORY, INSTALLED, isInstalled } from "../../support/programs/programs.ts";
 
 const TUNING = ["GOGC", "GOMEMLIMIT", "GOMAXPROCS", "NODE_OPTIONS", "NODE_COMPILE_CACHE", "NODE_ENV", TIMINGS_VARIABLE];
 /** The type that `statfs` returns for a file system in memory. */
@@ -51,14 +51,7 @@ export async function useInstallation(): Promise<void> {
   }
   for (const name of TUNING) delete process.env[name];
   process.env[BUILD_DIRECTORY] = join(packageRoot, "dist");
-  process.env[INSTALLED_NODE] = await installedProject().run("node", "--print", "process.execPath");
-}
-
-async function describeNode(node: string): Promise<string> {
-  const { stdout } = await execa(node, ["--print", "JSON.stringify([process.version, process.execArgv])"]);
-  const [version, flags] = JSON.parse(stdout) as [string, string[]];
-  const hasTestSnapshot = flags.some((flag) => flag.startsWith("--snapshot-blob"));
-  return `Node ${version} (${node})${hasTestSnapshot ? ", with the tests' startup snapshot" : ""}`;
+  process.env[INSTALLED] = "1";
 }
 
 /** Describes what the benchmark runs on, one subject to a line. */
@@ -67,8 +60,9 @@ export async function describeSetup(broker: string): Promise<string> {
   const memoryGiB = Math.round(totalmem() / 2 ** 30);
   const storage = statfsSync(tmpdir()).type === TMPFS ? "in memory (set TMPDIR to use a disk)" : "on disk";
   return [
-    `CLI and daemons: ${programs}, on ${await describeNode(programNode())}`,
-    `Load generators: this checkout's source, on ${await describeNode(process.execPath)}`,
+    `CLI and daemons: ${programs}`,
+    "Load generators: this checkout's source",
+    `Node: ${process.version}`,
     `Broker: ${(await execa(broker, ["--version"])).stdout}`,
     `Machine: ${availableParallelism()} cores of ${cpus()[0]?.model}, ${memoryGiB} GiB, ${process.platform} ${process.arch}`,
     `State: ${tmpdir()}, ${storage}`,

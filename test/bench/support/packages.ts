@@ -1,5 +1,5 @@
 /** Builds the package of this checkout and that of a release or of `BENCH_BASELINE`, for benchmarks that compare them. */
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -33,7 +33,8 @@ export async function buildPackage(cleanup: AsyncDisposableStack, commit: string
   };
   const build = async (source: string, name: string): Promise<string> => {
     const root = withDependencies(name);
-    for (const file of ["package.json", join("cli", "bin.js")]) cpSync(join(source, file), join(root, file));
+    for (const file of globSync(["package.json", "cli/*.js"], { cwd: source }))
+      cpSync(join(source, file), join(root, file));
     await execa(process.execPath, [join(source, "scripts", "build.ts"), "--out", join(root, "dist"), ...buildArgs]);
     if (options.includes("--console")) {
       const script = "await (await import(process.argv[1])).bundleConsole(process.argv[2])";

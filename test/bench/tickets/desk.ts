@@ -12,7 +12,6 @@ import { execa } from "execa";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { agentDirectories } from "../../../shared/local/stored-agents.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
-import { programNode } from "../../support/programs/programs.ts";
 import { connectStoreObserver } from "../../support/spaces/store-observer.ts";
 import { until } from "../../support/until.ts";
 import { INSTALLED_CLI } from "../support/installation.ts";
@@ -57,7 +56,7 @@ export async function startDesk(cleanup: AsyncDisposableStack) {
   const [state, port] = [join(project, "state"), await freePort()];
   const env = { ...SETTINGS, COTAL_A2A_PORT: String(await freePort()) };
   const cotal = (...args: string[]) =>
-    execa(programNode(), [INSTALLED_CLI, ...args, "--state", state], { cwd: project, env, stdin: "ignore" });
+    execa(process.execPath, [INSTALLED_CLI, ...args, "--state", state], { cwd: project, env, stdin: "ignore" });
   const up = () => cotal("up", "--detach", "--port", String(port));
   cleanup.defer(async () => {
     await cotal("down");

@@ -17,7 +17,7 @@ import { PATIENT, personAt, repositoryOf, startForge, startReceiver, writeScript
 
 const TOOLCHAIN_IMAGE = "cotal-test-python:local";
 /** Like the official Python image, it has no Node, and another user may have the id 1000. */
-const TOOLCHAIN_DOCKERFILE = `FROM node:24-bookworm-slim
+const TOOLCHAIN_DOCKERFILE = `FROM node:26-bookworm-slim
 RUN apt-get update -qq && apt-get install -qq --no-install-recommends python3 && rm -r /usr/local/bin/* && userdel node`;
 const PYTHON_TEST = `import unittest
 
@@ -85,7 +85,7 @@ test(
     const setUp = block("--admin-token-file")
       .replace("https://git.example.com", `${gitea.url} --ca-file gitea-ca.pem`)
       .replace("cotal.example.com", "127.0.0.1")
-      .replace("python:3.13-bookworm", TOOLCHAIN_IMAGE)
+      .replace("python:3.15-bookworm", TOOLCHAIN_IMAGE)
       .replace(/--coder \w+ --reviewer \w+/, "");
     const report = await project.shell(setUp);
     expect(report).toMatch(/Created the label agent in acme\/billing[^]*No problems found.*triggers.*personas/);

@@ -83,7 +83,7 @@ describe("ownCommand", () => {
 
   test("is npx cotal inside a checkout, and the program's path outside it", () => {
     const checkout = join(import.meta.dirname, "..", "..", "..");
-    const start = { script: join(checkout, "cli", "main.ts"), path: "" };
+    const start = { script: join(checkout, "cli", "bin.js"), path: "" };
     expect(ownCommand(join(checkout, "docs"), start)).toBe("npx cotal");
     expect(ownCommand(tree()("."), start)).toMatch(/^node .*\/cli\/bin\.js'?$/);
   });

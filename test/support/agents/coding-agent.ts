@@ -1,7 +1,6 @@
 /** Gives `cotal do` a coder and a reviewer that follow a plan. See coding-agent.mjs. */
 import { join } from "node:path";
 import type { Files } from "../changes/repository.ts";
-import { programNode } from "../programs/programs.ts";
 
 export type Plan = {
   turns?: (Files | string)[];
@@ -12,7 +11,7 @@ export type Plan = {
   memory?: string;
 };
 
-const command = [programNode(), join(import.meta.dirname, "coding-agent.mjs")];
+const command = [process.execPath, join(import.meta.dirname, "coding-agent.mjs")];
 
 export const PLANNED_PERSONA: Files = { ".cotal/agents/planned.md": `---\n${JSON.stringify({ command })}\n---\n` };
 

@@ -3,21 +3,17 @@
  *
  * `stopAllProcesses` stops every process started here, and `processesUsing` finds leaked ones.
  */
-import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Subprocess, execa } from "execa";
 import { expect } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { OPTIONAL_DAEMONS } from "../../../shared/identity/keys/daemons.ts";
 import { printed } from "../harness/printed.ts";
-import { programFile, programNode } from "./programs.ts";
+import { programFile } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
 import { WORKTREE_ROOT } from "../changes/repository.ts";
 import { WAIT_LIMIT_MS } from "../until.ts";
-
-const BIN = join(import.meta.dirname, "..", "..", "..", "cli", "bin.js");
 
 export type Item = { readonly kind: string; readonly [field: string]: unknown };
 
@@ -42,7 +38,6 @@ export type Running = {
 };
 
 export type CliOptions = {
-  readonly node?: string;
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   /** Its own process group, as a terminal's foreground job has. */
@@ -54,9 +49,7 @@ const running = new Set<Subprocess>();
 
 /** Starts `cotal` with these arguments. */
 export function startCli(args: readonly string[], options: CliOptions = {}): Running {
-  // Only bin.js chooses how to run on another version of Node.
-  const program = options.node === undefined ? programFile("cli/main") : BIN;
-  const child = execa(options.node ?? programNode(), [program, ...args], {
+  const child = execa(process.execPath, [programFile("cli/main"), ...args], {
     ...(options.input === undefined ? { stdin: "ignore" } : { input: options.input }),
     detached: options.group === true,
     cwd: options.cwd ?? process.cwd(),
@@ -178,17 +171,4 @@ export async function eventually<T>(
     if (holds(answer) || Date.now() > deadline) return answer;
     await sleep(100);
   }
-}
-
-/** A Node older than the project asks for, if the machine has one. */
-export function oldNode(): string | undefined {
-  const folders = (process.env["PATH"] ?? "").split(":").filter((folder) => !folder.includes("node_modules"));
-  return [...folders, "/usr/bin", "/usr/local/bin"]
-    .map((folder) => join(folder, "node"))
-    .find((path) => existsSync(path) && isOld(path));
-}
-
-function isOld(path: string): boolean {
-  const version = spawnSync(path, ["--version"], { encoding: "utf8" }).stdout;
-  return Number(/^v(\d+)\./.exec(version)?.[1] ?? 99) < 24;
 }

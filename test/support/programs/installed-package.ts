@@ -1,4 +1,4 @@
-/** Installs the package into an empty project as a user would, on the machine's Node instead of the checkout's. */
+/** Installs the package into an empty project as a user would. */
 import { cpSync, existsSync, mkdirSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -35,7 +35,7 @@ export function projectAt(directory: string): Project {
   const own = { ...userEnv(), COTAL_STATE: join(directory, "state") };
   // A build includes the broker that the other tests use, instead of downloading one.
   const envs = { npm: { ...own, NATS_SERVER_BIN: process.env["NATS_SERVER_BIN"] }, npx: own };
-  // Node 20 parses these certificates at every start, and only npm connects to another host.
+  // Only npm connects to another host.
   const env = { ...own, NODE_EXTRA_CA_CERTS: undefined };
   const run: Project["run"] = async (program, ...args) => {
     const options = {

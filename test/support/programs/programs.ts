@@ -8,13 +8,10 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Names the directory that global-setup.ts built the programs into. */
 export const BUILD_DIRECTORY = "COTAL_TEST_BUILD";
 
-/** Names the Node that runs an installed package. A benchmark sets it, and points `BUILD_DIRECTORY` into that package. */
-export const INSTALLED_NODE = "COTAL_TEST_INSTALLED_NODE";
+/** Set by a benchmark that points `BUILD_DIRECTORY` into an installed package. */
+export const INSTALLED = "COTAL_TEST_IS_INSTALLED";
 
-export const isInstalled = (): boolean => process.env[INSTALLED_NODE] !== undefined;
-
-/** The Node that runs Cotal's programs. */
-export const programNode = (): string => process.env[INSTALLED_NODE] ?? process.execPath;
+export const isInstalled = (): boolean => process.env[INSTALLED] !== undefined;
 
 /** Throws if the module has moved, because a child process that imports it would fail with a less clear error. */
 export function sourceFile(name: string): string {
@@ -32,5 +29,5 @@ export function programFile(name: string): string {
 /** Runs a command of the trust program and returns its output. Throws, with the output, if it fails. */
 export async function runTrust(state: string, command: string, args: readonly string[]): Promise<string> {
   const argv = [programFile("services/trust/main"), command, "--state", state, ...args];
-  return (await execa(programNode(), argv, { stdin: "ignore" })).stdout;
+  return (await execa(process.execPath, argv, { stdin: "ignore" })).stdout;
 }

@@ -4,7 +4,7 @@ import { daemonMemory } from "../../../launcher/processes/daemon-memory.ts";
 import type { DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { printed } from "../harness/printed.ts";
 import { TWO_OF_EACH } from "../harness/two-of-each.ts";
-import { isInstalled, programFile, programNode, sourceFile } from "../programs/programs.ts";
+import { isInstalled, programFile, sourceFile } from "../programs/programs.ts";
 
 const MAX_LOG_CHUNKS = 5000;
 
@@ -68,7 +68,7 @@ function spawnInstance(name: string, env: Env, chunks: string[]): DaemonProcess 
   const locate = env["NODE_OPTIONS"] && !isInstalled() ? sourceFile : programFile;
   // An installed daemon is measured, so it gets the memory settings that the launcher would give it.
   const memory = isInstalled() ? daemonMemory(name as DaemonName) : { flags: [], env: {} };
-  const child = execa(programNode(), [...memory.flags, locate(`services/${name}/main`)], {
+  const child = execa(process.execPath, [...memory.flags, locate(`services/${name}/main`)], {
     env: { COTAL_PARENT_IPC: "true", ...memory.env, ...env },
     stdin: "ignore",
     ipc: true,

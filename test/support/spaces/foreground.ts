@@ -17,8 +17,8 @@ export async function createForegroundSpace(...mode: string[]) {
     ...space,
     upArgs,
     /** Runs `up` in its own process group and waits until it is ready. */
-    foreground: async (options: { readonly node?: string } = {}): Promise<Running> => {
-      const running = startCli(upArgs("--json"), { group: true, ...options });
+    foreground: async (): Promise<Running> => {
+      const running = startCli(upArgs("--json"), { group: true });
       // Three daemons start at once, which takes time on a slow machine.
       await running.waitForOutput('"kind":"ready"', 60_000);
       return running;

@@ -22,6 +22,11 @@ export const DIFFERENCES: readonly Difference[] = [
     step: "add `--no-strict`",
     edits: [["--reviewer scripted\n", "--reviewer scripted --no-strict\n"]],
   },
+  ...["docs/teams/support-triage.md", "docs/teams/own-model.md"].map((file): Difference => ({
+    file,
+    step: "write `node` in place of `npx node` and `npx --yes node@24`",
+    edits: [["npx --yes node@24", "node"]],
+  })),
   ...["examples/python/refunds.md", "examples/python/boxed.md"].map((file): Difference => ({
     file,
     step: "add `programAsks: true`",
