@@ -32,8 +32,7 @@ const networkRules = Object.values(networkInterfaces())
 const ruleFor = (network: string, verdict: string): string =>
   `${network.includes(":") ? "ip6" : "ip"} daddr ${network} ${verdict}`;
 
-const listed = process.env[UNTRUSTED_NETWORKS.env]?.trim();
-const allowed = listed ? UNTRUSTED_NETWORKS.schema.parse(listed) : [];
+const allowed = UNTRUSTED_NETWORKS.schema.parse(process.env[UNTRUSTED_NETWORKS.env]?.trim() || undefined) ?? [];
 const untrustedRules = [
   ...allowed.map((network) => ruleFor(network, "return")),
   ...nonPublicNetworks().map((network) => ruleFor(network, "reject")),
