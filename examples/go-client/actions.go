@@ -52,12 +52,10 @@ func (c *client) submit(ctx context.Context, endpoint, command string, args any)
 	if _, err := c.js.Publish(ctx, c.subject("epj", name, command, c.caller()), encoded); err != nil {
 		return errors.Join(err, events.Unsubscribe())
 	}
-	c.following.Add(1)
-	go func() {
-		defer c.following.Done()
+	c.following.Go(func() {
 		defer events.Drain()
 		c.report(c.follow(ctx, facts, name, id, isAction))
-	}()
+	})
 	return nil
 }
 

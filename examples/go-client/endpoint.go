@@ -97,7 +97,7 @@ func requestOn(nc *nats.Conn, subject, replyTo, replyFilter string, body any) ([
 	}
 	defer replies.Unsubscribe()
 	encoded, _ := json.Marshal(body)
-	if err := nc.PublishRequest(subject, replyTo, encoded); err != nil {
+	if err := nc.PublishMsg(&nats.Msg{Subject: subject, Reply: replyTo, Data: encoded}); err != nil {
 		return nil, err
 	}
 	reply, err := replies.NextMsg(timeout)

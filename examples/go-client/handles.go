@@ -25,7 +25,7 @@ func (c *client) redeem(endpoint, command, handle string, args any) error {
 	if err != nil {
 		return err
 	}
-	key, err := nkeys.CreateUser()
+	key, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		return err
 	}

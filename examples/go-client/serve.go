@@ -45,7 +45,7 @@ func (i *instance) subject(category, rest string) string {
 
 // serve registers a new instance, and serves it until the program exits or a renewal fails.
 func (c *client) serve(endpoint string) error {
-	key, err := nkeys.CreateUser()
+	key, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		return err
 	}
