@@ -9,12 +9,11 @@
  * - `ID` in a command is the first request id that the previous step showed.
  */
 import assert from "node:assert/strict";
-import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { writeSavedSettings } from "../../shared/local/state-folder.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
-import { until } from "../support/until.ts";
 import { blocksOf, programNameOf, readPage } from "./pages.ts";
 import { DATA_FORMAT } from "../../shared/daemon/migrations/versions.ts";
 
@@ -76,7 +75,6 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   let shown = "";
   let requestId = "ID";
   for (const step of steps) {
-    if (/^npm test/m.test(step.script)) await untilWorktreesAreRemoved(cwd);
     const script = step.script.replaceAll(/\bID\b/g, requestId);
     const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${script}`, directoryFile];
     const cols = script.includes("curl ") ? JSON_COLUMNS : COLUMNS;
@@ -96,13 +94,6 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   }
   return shown;
 }
-
-/**
- * Cotal removes a task's worktree just after the task has ended. Node 20's `node --test` also searches `.git`, and fails if a
- * file disappears meanwhile. No reader starts the tests that soon.
- */
-const untilWorktreesAreRemoved = (cwd: string): Promise<void> =>
-  until("the task's worktree is removed", () => globSync(".git/worktrees/*", { cwd }).length === 0);
 
 async function answerQuestions(terminal: Terminal, { lines }: Step): Promise<void> {
   for (const line of lines) {

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 
 /**
- * Yields the lines of a UTF-8 stream. Use it instead of `node:readline` for JSON Lines: since Node 24, `readline` also
+ * Yields the lines of a UTF-8 stream. Use it instead of `node:readline` for JSON Lines: `readline` also
  * splits at U+2028 and U+2029, which `JSON.stringify` does not escape.
  */
 export async function* splitLines(input: Readable): AsyncGenerator<string> {

@@ -33,7 +33,7 @@ const rewrite = new RegExp(request.rewrite ?? "(?!)");
 const output = mode === "snapshot" ? `${to}.${process.pid}` : to;
 /** Text is handled as Latin-1, which preserves every byte. */
 const bytesOf = (text: string): string => Buffer.from(text).toString("latin1");
-const escape = (text: string): string => bytesOf(text).replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
+const escape = (text: string): string => RegExp.escape(bytesOf(text));
 const roots = new RegExp(`(?:${escape(to)}|${escape(from)})(?![\\w.-])`, "g");
 
 /** The only way to read it is to set it. */

@@ -104,8 +104,6 @@ test("every built-in of JavaScript gives Node's result or an error, whatever its
       if (isLocal(title) && new Intl.NumberFormat().resolvedOptions().locale !== "en-US") continue;
       // The order that an inconsistent comparator gives is not defined.
       if (/#(sort|toSorted)$/.test(title) && args[0] !== undefined && sources[0] !== "[3, 10, 2]") continue;
-      // Some releases of Node 24 ignore this null, although the URL standard reads it as text.
-      if (title === "new URLSearchParams" && args[0] === null && String(result.value.params) === "null=") continue;
       const [nodeSelf, ...nodeArgs] = sources.map(sampleInNode);
       let expected;
       try {

@@ -134,17 +134,13 @@ export class RemoteTask {
     // A server that uses one task for a whole conversation also stores the earlier answers in it.
     const isReused = view.taskId === memory.remote?.taskId && this.sent.continues === undefined && view.isCompleted;
     if (!reply.isStream || !(view.isCompleted || view.interruption !== undefined)) return;
-    const check = new AbortController();
-    const timer = setTimeout(() => check.abort(), CHECK_TIMEOUT_MS);
     const task = await this.#findSettled(
       isReused || view.taskId === "" ? undefined : view.taskId,
-      AbortSignal.any([signal, check.signal]),
-    )
-      .catch((error: Error) => {
-        log(`Cannot compare its stream with its stored task: ${error.message}`);
-        return undefined;
-      })
-      .finally(() => clearTimeout(timer));
+      AbortSignal.any([signal, AbortSignal.timeout(CHECK_TIMEOUT_MS)]),
+    ).catch((error: Error) => {
+      log(`Cannot compare its stream with its stored task: ${error.message}`);
+      return undefined;
+    });
     signal.throwIfAborted();
     if (dialect.isStreamOnly && view.task === undefined) throw new Error("its stream ended before its task");
     this.view = confirmedAnswer(reply, task && this.#viewOf(task, new Draft()), log);
