@@ -13,7 +13,6 @@ import {
   type ServerRequest,
   topicOf,
 } from "../../cli/console/messages.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { waitAtMost } from "../../shared/core/async/wait.ts";
 import type { SessionCredentials } from "../../shared/sdk/index.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -30,14 +29,14 @@ const SILENCE_MS = 60_000;
 /** The server's requests to one `cotal console` process, which polls for them. Those on one topic share an answer. */
 class Requests {
   readonly #unsent = new Set<ServerRequest>();
-  readonly #pending = new Map<string, ReturnType<typeof deferred<Answer>>>();
-  #wake = deferred<void>();
+  readonly #pending = new Map<string, PromiseWithResolvers<Answer>>();
+  #wake = Promise.withResolvers<void>();
 
   async ask(request: ServerRequest, waitMs = ANSWER_MS): Promise<unknown> {
     const topic = topicOf(request);
     let pending = this.#pending.get(topic);
     if (pending === undefined) {
-      this.#pending.set(topic, (pending = deferred()));
+      this.#pending.set(topic, (pending = Promise.withResolvers()));
       this.#unsent.add(request);
       this.wake();
     }
@@ -53,7 +52,7 @@ class Requests {
 
   /** Returns at most one request, because a task is long and the command limits the size of a response. */
   async poll(): Promise<ServerRequest[]> {
-    this.#wake = deferred();
+    this.#wake = Promise.withResolvers();
     if (this.#unsent.size === 0) await waitAtMost(this.#wake.promise, POLL_MS);
     const [next] = this.#unsent;
     if (next === undefined) return [];

@@ -1,7 +1,6 @@
 /** Starts the A2A server once a local space publishes something. The delivery service lists those names in a file. */
 import { watch } from "node:fs";
 import { basename } from "node:path";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { repeat } from "../../shared/core/async/retry.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
@@ -28,7 +27,7 @@ const isAnythingPublished = (state: string): boolean =>
  */
 export async function startWhenPublished(options: Options, start: () => Promise<void>): Promise<void> {
   const { state, report, signal } = options;
-  const attempted = deferred<void>();
+  const attempted = Promise.withResolvers<void>();
   const onError = (thrown: unknown): void => {
     const { message, next = "run cotal doctor" } = toCotalError(thrown);
     report({ kind: "warning", message: `nothing serves the A2A publications: ${message}`, next });

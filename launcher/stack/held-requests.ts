@@ -12,7 +12,6 @@ import type { Msg } from "@nats-io/transport-node";
 import { z } from "zod";
 import { backoffDelay } from "../../shared/core/async/backoff.ts";
 import { batchCalls } from "../../shared/core/async/batch-calls.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { repeat } from "../../shared/core/async/retry.ts";
 import { unlessAborted } from "../../shared/core/async/wait.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
@@ -96,7 +95,7 @@ export function requestHolders(options: BackgroundOptions, server: string): Requ
 
   const startHolder = (space: string): Holder => {
     const released = new AbortController();
-    const attempted = deferred<void>();
+    const attempted = Promise.withResolvers<void>();
     holdUntil(space, AbortSignal.any([signal, released.signal]), attempted.resolve)
       .catch((thrown: unknown) => warn(space, `cannot pass on the requests that woke space ${space}`, thrown))
       .finally(attempted.resolve);

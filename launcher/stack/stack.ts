@@ -13,7 +13,6 @@
 import { setMaxListeners } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { unlessAborted, waitSettled } from "../../shared/core/async/wait.ts";
 import { DAEMONS, type DaemonName, daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { compareVersions } from "../../shared/core/broker/compare-versions.ts";
@@ -207,7 +206,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     waitForRegistration(names, { space, healthPort: recorder.healthPort, report, signal });
 
   // Daemons load their code during the earlier steps, two at a time so that they do not slow those down.
-  const accountsReady = deferred<void>();
+  const accountsReady = Promise.withResolvers<void>();
   const loading = new Map<DaemonName, Promise<void>>();
   const loadNext = (): void => {
     const name = daemons.find((each) => !loading.has(each));

@@ -10,7 +10,6 @@
  * 3. A broker outage does not end the lease. The row is checked again after reconnecting.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { deferred } from "../core/async/deferred.ts";
 import { alignedDelay, pause, waitAtMost } from "../core/async/wait.ts";
 import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, listHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
@@ -58,7 +57,7 @@ export async function takeInstance(
 
 function maintainInstance(id: string, lease: HeldLease): Omit<Instance, "peers"> {
   const stopping = new AbortController();
-  const { promise: lost, resolve: lose } = deferred<CotalError>();
+  const { promise: lost, resolve: lose } = Promise.withResolvers<CotalError>();
   const renewLoop = async (): Promise<void> => {
     while (!stopping.signal.aborted) {
       // `true` marks the lease as ready. `renew` throws if the broker is unreachable, which does not end the lease.

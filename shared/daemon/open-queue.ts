@@ -5,7 +5,6 @@
  * Invariant: a space that cannot be opened gives up its place after a while, so it delays others but never blocks them.
  */
 import pLimit from "p-limit";
-import { deferred } from "../core/async/deferred.ts";
 import { unlessAborted, waitSettled } from "../core/async/wait.ts";
 
 const CONCURRENCY = 4;
@@ -17,8 +16,8 @@ export type OpenQueue = <T>(signal: AbortSignal, open: () => Promise<T>) => Prom
 export function createOpenQueue(): OpenQueue {
   const limit = pLimit(CONCURRENCY);
   return async (signal, open) => {
-    const turn = deferred<void>();
-    const finished = deferred<void>();
+    const turn = Promise.withResolvers<void>();
+    const finished = Promise.withResolvers<void>();
     void limit(() => {
       turn.resolve();
       return waitSettled(finished.promise, MAX_HOLD_MS);

@@ -1,6 +1,5 @@
 /** Goals across the failure of the broker and the provisioner. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Job, jobsEndpoint } from "../support/endpoints/jobs-endpoint.ts";
 import { expectRecoveryFromEveryCrash } from "./support/journal-crashes.ts";
 import { expectSettled, runJournal } from "../support/endpoints/journal.ts";
@@ -16,7 +15,7 @@ afterAll(() => space.stop());
 test("goals that run or are submitted while the broker is killed all finish", async () => {
   const { endpoint, host, caller, close } = await jobsEndpoint(space, "outage");
   onTestFinished(close);
-  const [release, started] = [deferred<void>(), new Set<string>()];
+  const [release, started] = [Promise.withResolvers<void>(), new Set<string>()];
   const job: Job = async (args) => {
     started.add(args.text);
     await release.promise;
@@ -40,7 +39,7 @@ test("W134.07 W134.10 a crash before or after any write leaves one decision and 
   await space.provisioner.kill("SIGTERM");
   await space.provisioner.restart();
   await expectRecoveryFromEveryCrash(space, async (point) => {
-    const { promise, resolve: kill } = deferred<void>();
+    const { promise, resolve: kill } = Promise.withResolvers<void>();
     const stop = await runJournal(space, { ...point, kill });
     return { crashed: promise.then(stop) };
   });

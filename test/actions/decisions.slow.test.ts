@@ -5,7 +5,6 @@ import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { decide } from "../../services/provisioner/actions/decide.ts";
 import { handleWork } from "../../services/provisioner/actions/executors.ts";
 import { writeStatus } from "../../services/provisioner/endpoints/instance-records.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { apiRequest } from "../../shared/core/broker/api.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import { readDecision, readEffect } from "../../shared/actions/server/facts.ts";
@@ -70,7 +69,7 @@ async function append({ subject, data }: ReturnType<typeof rawSubmission>) {
 }
 
 function hold(...ids: string[]): () => void {
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   for (const id of ids) holds.set(id, promise);
   return resolve;
 }

@@ -1,6 +1,5 @@
 /** Actions through the public API: results, progress, cancellation, checkpoints and recovery. */
 import { afterAll, beforeAll, describe, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Goal, connect } from "../../shared/sdk/index.ts";
 import { CotalError, UncertainOutcome, z } from "../../shared/sdk/endpoint/index.ts";
@@ -114,7 +113,7 @@ describe.concurrent("an action", () => {
   });
 
   test("PD.11 a journal command without a goal records that it ran", async ({ expect }) => {
-    const ran = deferred<string>();
+    const ran = Promise.withResolvers<string>();
     const entry = await submit("entry", async (args) => (ran.resolve(args.text), args), "log");
     expect([await ran.promise, (await entry.outcome()).state]).toEqual(["entry", "succeeded"]);
   });
@@ -122,7 +121,7 @@ describe.concurrent("an action", () => {
 
 describe.concurrent("W136A.04 cancelling", () => {
   test("waits for the handler to clean up, and fails once the goal has finished", async ({ expect }) => {
-    const cleanUp = deferred<void>();
+    const cleanUp = Promise.withResolvers<void>();
     const goal = await submit("graceful", (_, { signal }) =>
       aborted(signal).catch(() => cleanUp.promise.then(() => aborted(signal))),
     );
@@ -137,7 +136,7 @@ describe.concurrent("W136A.04 cancelling", () => {
   });
 
   test("with terminate aborts the handler and ignores its result", async ({ expect }) => {
-    const [started, reason] = [deferred<void>(), deferred<unknown>()];
+    const [started, reason] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()];
     const goal = await submit("terminate", async (args, { signal }) => {
       started.resolve();
       await aborted(signal).catch(reason.resolve);
@@ -151,7 +150,7 @@ describe.concurrent("W136A.04 cancelling", () => {
 
   test("in a race with completion shows both sides the same result", async ({ expect }) => {
     for (let round = 0; round < 50; round += 1) {
-      const finish = deferred<{ text: string }>();
+      const finish = Promise.withResolvers<{ text: string }>();
       const goal = await submit(`race${round}`, () => finish.promise);
       if (round % 2 === 0) await reaches(goal, "running");
       setTimeout(finish.resolve, round % 3, { text: "done" });

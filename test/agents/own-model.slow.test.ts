@@ -7,7 +7,6 @@ import { join, resolve } from "node:path";
 import { json } from "node:stream/consumers";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ORDERS } from "../../examples/support-triage/orders/service.mts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { fromSecret } from "../../shared/local/signed-in.ts";
 import { hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { type RequestOptions, type Session, connect } from "../../shared/sdk/index.ts";
@@ -112,7 +111,7 @@ test("a long thread loses its oldest messages", async () => {
 });
 
 test("the sender sees text before the model has finished", async () => {
-  const seen = deferred<void>();
+  const seen = Promise.withResolvers<void>();
   responses.push([delta({ content: "One" }), seen.promise, ...say(", two")]);
   const request = await staff.request({ role: "writer" }, "Count.");
   for await (const { text } of request.stream()) if (text === "One") seen.resolve();

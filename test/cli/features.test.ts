@@ -3,7 +3,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { defineCluster, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
 import { cli, startCli, textsOf } from "../support/programs/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
@@ -69,7 +68,7 @@ test("a handle lends a command", async () => {
 
 test("a user's service runs once it is approved", async () => {
   await assign("com.example.notes");
-  const proposed = deferred<{ approval?: string }>();
+  const proposed = Promise.withResolvers<{ approval?: string }>();
   const hosting = hostEcho("com.example.notes", "notes", { service: { onProposal: proposed.resolve } });
   await space.json("approve", String((await proposed.promise).approval));
   await hosting;

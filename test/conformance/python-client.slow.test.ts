@@ -5,7 +5,6 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import {
   CotalError,
@@ -148,7 +147,7 @@ describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () 
   test("sends a request with a file to a role, streams the answer, and fetches the returned file", async () => {
     await space.json("actor", "grant", "clerk", "--role", "clerks");
     const clerk = await space.sessions.own({ ...loginOf("clerk"), role: "clerks" });
-    const hasShownDraft = deferred<void>();
+    const hasShownDraft = Promise.withResolvers<void>();
     clerk.onRequest(async ({ text, files: [file], write }) => {
       if (file === undefined) throw new Error(`cannot ${text} nothing`);
       write("Copied 🙂");

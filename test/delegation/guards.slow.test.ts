@@ -3,7 +3,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, assert, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { endpointStateRows } from "../../cli/backup/endpoint-state.ts";
 import { directPage } from "../../shared/core/broker/storage/reads.ts";
 import { type Approval, approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -187,7 +186,7 @@ test("W136A.13 limits never raise a number or add to a list", async () => {
 });
 
 test("W136A.13 an allow that comes after the timeout or a cancellation has no effect", async () => {
-  const [asked, answer] = [deferred<void>(), deferred<sdk.GuardDecision>()];
+  const [asked, answer] = [Promise.withResolvers<void>(), Promise.withResolvers<sdk.GuardDecision>()];
   rules.set("late", () => answer.promise);
   rules.set("cancelled", () => {
     asked.resolve();
@@ -402,7 +401,7 @@ test("PG.01 the provisioner signs the receipt of a priced goal that it ends, and
 
 test("W136A.13 a hold outlasts its instance and the provisioner, and an allow does not", async () => {
   await shop.drain();
-  const started = deferred<void>();
+  const started = Promise.withResolvers<void>();
   const interrupted = (_: unknown, { signal }: sdk.CallContext): Promise<never> => {
     started.resolve();
     return aborted(signal);

@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { exchangeAt, exchangeOnce } from "../../shared/local/sign-in/sign-in.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { type Session, connect, openEndpointSession } from "../../shared/sdk/index.ts";
 import { delegatedLogin } from "../../shared/delegation/client/broker-address.ts";
@@ -76,7 +75,7 @@ const optionsOf = (actor: string) => ({
   credentials: signedIn({ actor, state: space.state }),
 });
 const answer = async (_args: unknown, { from }: { from: string }): Promise<string> => from;
-const holds = { started: 0, released: deferred<string>() };
+const holds = { started: 0, released: Promise.withResolvers<string>() };
 const hold = (_args: unknown, { waitFor }: ActionContext) => ((holds.started += 1), waitFor(holds.released.promise));
 
 async function open(actor: string, capability?: string): Promise<Session> {

@@ -1,6 +1,5 @@
 /** A pool item across a crash of the provisioner before and after each of its writes. */
 import { expect, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { startWorker } from "../../shared/sdk/endpoint/index.ts";
 import { runJournal } from "../support/endpoints/journal.ts";
@@ -22,7 +21,7 @@ test("PC.04 W135.06 a crash before or after any write leaves one result, an empt
 
   for (const [index, write] of WRITES.entries()) {
     for (const when of ["before", "after"] as const) {
-      const [id, crashed] = [`${when}-${write}`, deferred<void>()];
+      const [id, crashed] = [`${when}-${write}`, Promise.withResolvers<void>()];
       const stop = await runJournal(space, { at: index + 1, when, kill: crashed.resolve });
       const submitted = caller.submit(endpoint, pool.name, id, { id, deadlineMs: 60_000 });
       await crashed.promise.then(stop);

@@ -3,7 +3,6 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { readDepth } from "../../services/provisioner/pools/queue.ts";
 import { poolConsumer } from "../../services/provisioner/actions/consumers.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { allRows } from "../../shared/core/broker/storage/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { type WorkFunction, defineAction, startWorker, z } from "../../shared/sdk/endpoint/index.ts";
@@ -73,7 +72,7 @@ async function work(worker: Session, pool: string, run: WorkFunction<ReturnType<
 test("W134.11 workers share the items, each within its concurrency, and an error becomes the result", async () => {
   const texts = Array.from({ length: 20 }, (_, index) => `item ${index}`);
   const goals = await Promise.all(texts.map((text) => submit("shared", text)));
-  const [release, started] = [deferred<void>(), [] as string[]];
+  const [release, started] = [Promise.withResolvers<void>(), [] as string[]];
   for (const worker of [ann, bob]) {
     await work(worker, "shared", async (text, { from }) => {
       if (text === "bad") throw new Error("cannot do this");

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { withdrawItems } from "../../services/provisioner/pools/retired-targets.ts";
 import { settleObligation } from "../../shared/actions/server/submissions.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { directPage, leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { SimulatedCrash, type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
@@ -139,7 +138,7 @@ test("an item without a target has the same fields as before, and a worker that 
 
 test("W131.11 retiring the target aborts a running item, and leaves another actor's", async () => {
   const [leaving, staying] = [await newActor("leaving"), await newActor("staying")];
-  const [items, release] = [new Map<string, WorkItem>(), deferred<string>()];
+  const [items, release] = [new Map<string, WorkItem>(), Promise.withResolvers<string>()];
   const options = { endpoint, pool: targeted("running"), concurrency: 2, onTrouble: () => undefined };
   const { drain } = await startWorker(worker, options, (id, item) => {
     items.set(id, item);
@@ -221,7 +220,7 @@ test("W131.11 an item whose admission was interrupted at any write is rejected o
   await space.provisioner.kill("SIGTERM");
   const states: unknown[] = [];
   for (const [index, target] of targets.entries()) {
-    const [id, crashed] = [`admitted-${index}`, deferred<void>()];
+    const [id, crashed] = [`admitted-${index}`, Promise.withResolvers<void>()];
     const stop = await runJournal(space, { at: index + 1, when: "after", kill: crashed.resolve });
     const ending = submit("admitted", id, target).then(
       async (goal) => (await goal.outcome()).state,

@@ -1,6 +1,5 @@
 /** Requests that are made for other requests, between SDK sessions. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { builtinDigests } from "../../shared/endpoints/client/builtin-digests.ts";
@@ -64,7 +63,7 @@ test("a child gets its parent's deadline and trace, unless it has an earlier dea
 });
 
 test("a peer has one conversation for each thread of each caller, and parallel children do not wait for each other", async () => {
-  const bothStarted = deferred<void>();
+  const bothStarted = Promise.withResolvers<void>();
   let started = 0;
   const peer = await member(async ({ text, conversation }) => {
     if (text === "both" && (started += 1) === 2) bothStarted.resolve();
@@ -85,7 +84,7 @@ test("a peer has one conversation for each thread of each caller, and parallel c
 });
 
 test.each(["cancelled", "expired", "failed"])("a request that ends as %s stops its descendants", async (state) => {
-  const [started, stopped] = [deferred<void>(), deferred<void>()];
+  const [started, stopped] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const worker = await member(async ({ signal }) => {
     started.resolve();
     await whenAborted(signal);

@@ -3,7 +3,6 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { retryOnConflict } from "../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
@@ -206,7 +205,7 @@ describe("a request that an agent has started on", () => {
     async (kind) => {
       const role = newName("program");
       const holder = await holderOf(role);
-      holder.onRequest(() => deferred<string>().promise);
+      holder.onRequest(() => Promise.withResolvers<string>().promise);
       const request = await shop.request({ role }, "hello");
       await expect.poll(() => stateOf([request]), POLL).toEqual(["working"]);
       if (kind === "without") await forgetSequence(request.id);
@@ -218,7 +217,7 @@ describe("a request that an agent has started on", () => {
   test("is reported if its handler never returns, unlike work that shows progress or that a runner watches", async () => {
     const [hanging, busy] = [newName("hanging"), newName("busy")];
     const managed = await spawn(THREAD_AGENT, "agent: acp");
-    const finished = deferred<string>();
+    const finished = Promise.withResolvers<string>();
     (await holderOf(hanging)).onRequest(() => finished.promise);
     (await holderOf(busy)).onRequest(({ write }) => {
       const progress = setInterval(() => write(""), 200);

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { storeRoleLimits } from "../../cli/requests/limits.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import type { RequestHandler, Session } from "../../shared/sdk/index.ts";
 import { type DeliveryService, type TestSpace, startSpace } from "../support/spaces/space.ts";
 
@@ -92,7 +91,7 @@ test("follow-ups, which go to a holder directly, also wait for their caller's tu
   serve(() => blocked.then(() => "done"));
   await (await other.request(to, "first", inThread(0))).result();
   await Promise.all((await sendMany(flooder, to, 20, inThread)).map((each) => each.result()));
-  const unblock = deferred<void>();
+  const unblock = Promise.withResolvers<void>();
   blocked = unblock.promise;
   started.length = 0;
 
@@ -112,7 +111,7 @@ test("a new caller waits behind at most two follow-ups, although its holder read
   let blocked = Promise.resolve();
   serve(() => blocked.then(() => sleep(30, "done")));
   await Promise.all((await sendMany(flooder, to, 6, inThread)).map((each) => each.result()));
-  const unblock = deferred<void>();
+  const unblock = Promise.withResolvers<void>();
   blocked = unblock.promise;
   started.length = 0;
 

@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
@@ -201,7 +200,7 @@ test("the largest request arrives, and invalid ones are refused", async () => {
 test("onItem handles as many role requests at once as its concurrency", async () => {
   const bob = await holder();
   const started: string[] = [];
-  const released = deferred<void>();
+  const released = Promise.withResolvers<void>();
   bob.session.onItem((item) => (started.push(item.text), released.promise), { concurrency: 16 });
   for (let index = 0; index < 17; index += 1) await alice.ask(bob.role.role, String(index));
   await expect.poll(() => started, POLL).toHaveLength(16);
@@ -417,7 +416,7 @@ test("work that is handed over runs after its parent's deadline, even if the del
 });
 
 test("a wait outlasts the loss of a delivery service and a restart of the broker", async () => {
-  const released = deferred<string>();
+  const released = Promise.withResolvers<string>();
   const bob = await holder(() => released.promise);
   const request = await alice.request(bob.role, "hello");
   const result = request.result();

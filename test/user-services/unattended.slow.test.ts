@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { defineCluster, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
@@ -57,7 +56,7 @@ function inPython({ endpoint, stateFile }, url, tokenFile) {
   const args = ["--server", space.url, "--exchange", url, "--token-file", tokenFile, "unattended", endpoint, stateFile];
   const child = execa(PYTHON, ["-B", MAIN, ...args], { reject: false, stdin: "ignore" });
   onTestFinished(() => void child.kill("SIGKILL"));
-  const [approval, ready] = [deferred(), deferred()];
+  const [approval, ready] = [Promise.withResolvers(), Promise.withResolvers()];
   const ended = child.then(({ stdout, stderr }) => (printed("python-client", stdout + stderr), stderr));
   void (async () => {
     for await (const line of child) (JSON.parse(line).approval ? approval : ready).resolve(JSON.parse(line).approval);
@@ -74,7 +73,7 @@ function inPython({ endpoint, stateFile }, url, tokenFile) {
 const upper = { name: "upper", class: "ephemeral", effect: "read", input: z.string(), output: z.string() };
 
 function hostWith(credentials, { endpoint, stateFile }, commands = [upper], more = {}) {
-  const approval = deferred();
+  const approval = Promise.withResolvers();
   const started = hostEndpoint(
     { servers: [space.url], credentials },
     {

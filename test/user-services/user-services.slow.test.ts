@@ -10,7 +10,6 @@ import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { connectionOf } from "../../shared/sdk/session/connection-of.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
@@ -117,7 +116,7 @@ function host(endpoint: string, version: string, ...names: string[]) {
 }
 
 function hostAs(options: SessionOptions, endpoint: string, version: string, names = ["read"]) {
-  const proposed = deferred<string>();
+  const proposed = Promise.withResolvers<string>();
   const started = sdk.hostEndpoint(options, {
     endpoint,
     clusters: [clusterOf(names.map(command))],
@@ -433,7 +432,7 @@ test("W131S.34 a describe callback gets the whole request's fingerprint, and can
     expect(reply).toMatchObject({ ok: false, error: { code: "internal" } });
     expect(JSON.stringify(reply)).not.toContain("a secret");
   }
-  answer = () => deferred().promise;
+  answer = () => Promise.withResolvers().promise;
   expect(await describe({ deadlineMs: 300 })).toMatchObject({ error: { code: "deadline-exceeded" } });
 });
 

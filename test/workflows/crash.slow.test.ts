@@ -3,7 +3,6 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { agentsOf } from "../../shared/sdk/agents/agents.ts";
 import { CotalError, ErrorCode, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
@@ -123,7 +122,11 @@ test("a run that stays loaded makes room for a queued one", async () => {
 });
 
 test("F1.04 F1.05 the journal rejects a stalled driver after a takeover", async () => {
-  const [stalled, resumed, lateAppend] = [deferred<void>(), deferred<void>(), deferred<unknown>()];
+  const [stalled, resumed, lateAppend] = [
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<unknown>(),
+  ];
   const stall = async (append: () => Promise<number>): Promise<number> => {
     stalled.resolve();
     await resumed.promise;

@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { createLedgerService, pastClockMargin } from "../endpoints/support/ledger-service.ts";
 import { matching, withDaemons } from "../support/programs/cli.ts";
@@ -102,7 +101,7 @@ describe("the next driver", () => {
   }
 
   test("sends a write that was journalled but not sent, and the stalled driver does not repeat it", async () => {
-    const [journalled, resumed] = [deferred<void>(), deferred<void>()];
+    const [journalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const stall = async (append: () => Promise<number>): Promise<number> => {
       const seq = await append();
       journalled.resolve();

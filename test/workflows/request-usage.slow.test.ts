@@ -2,7 +2,6 @@
 import { once } from "node:events";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
-import { deferred } from "../../shared/core/async/deferred.ts";
 import { callRequestCommand } from "../../shared/requests/client/link.ts";
 import type { ActiveRequestHandler } from "../../shared/requests/client/types.ts";
 import { matching } from "../support/programs/cli.ts";
@@ -103,7 +102,7 @@ test("a request is charged if it expires, loses a race or is cancelled with its 
 });
 
 test("a host that stops between the charge and the journal entry leaves nothing to charge again", async () => {
-  const [stalled, resumed] = [deferred<void>(), deferred<void>()];
+  const [stalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const stall = async (append: () => Promise<number>, record: string): Promise<number> => {
     if (!record.includes('"settled"')) return append();
     stalled.resolve();

@@ -9,7 +9,6 @@
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -69,7 +68,7 @@ export class Outbox {
   readonly #destination: Destination;
   readonly #listener: OutboxListener;
   #state: OutboxState;
-  #added = deferred<undefined>();
+  #added = Promise.withResolvers<undefined>();
 
   constructor(file: string, destination: Destination, listener: OutboxListener) {
     [this.#file, this.#destination, this.#listener] = [file, destination, listener];
@@ -101,7 +100,7 @@ export class Outbox {
       const { queue } = this.#state;
       const [first] = queue;
       if (first === undefined) {
-        await (this.#added = deferred()).promise;
+        await (this.#added = Promise.withResolvers()).promise;
         continue;
       }
       const batch = this.#destination.name === "desktop" && queue.length > MAX_POP_UPS ? queue : [first];

@@ -1,5 +1,4 @@
 /** Lets overlapping deliveries share their actor's connection, because signing in costs more than starting a run. */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { withActorRuns } from "./actor.ts";
@@ -13,7 +12,7 @@ const SHARE_MS = 10_000;
 export function shareConnections(target: Target): WithRuns {
   const latest = new Map<string, Shared>();
   const open = (actor: string): Shared => {
-    const unused = deferred<undefined>();
+    const unused = Promise.withResolvers<undefined>();
     const runs = new Promise<Runs>((resolve, reject) => {
       withActorRuns(target, actor, (connected) => {
         resolve(connected);

@@ -6,7 +6,6 @@
  * 2. A failure is a reading like any other, so pages learn when it starts and when it ends.
  * 3. Reports and reads are throttled, but the last change is always reported.
  */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 
@@ -45,7 +44,7 @@ const REFUSALS: readonly string[] = ["permission-denied", "not-found", "bad-requ
 
 export function startWatcher(source: Source, { report, minIntervalMs, signal }: WatcherOptions): Watcher {
   const { everyMs, gapMs = GAP_MS } = source;
-  let woken = deferred<void>();
+  let woken = Promise.withResolvers<void>();
   let recheckMs = Infinity;
   let last: string | undefined;
   const check = (): void => woken.resolve();
@@ -71,7 +70,7 @@ export function startWatcher(source: Source, { report, minIntervalMs, signal }: 
   };
   const run = async (): Promise<void> => {
     while (!signal.aborted) {
-      woken = deferred();
+      woken = Promise.withResolvers();
       const intervalMs = Math.max(await readOnce(), minIntervalMs());
       const waitMs = Math.min(intervalMs, recheckMs);
       recheckMs *= RECHECK.factor;

@@ -1,5 +1,4 @@
 /** Wakes the calls that wait for runs. One poll for the changes to a caller's runs serves all its calls. */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
@@ -22,7 +21,7 @@ const watchersOf = new WeakMap<Session, Set<Watcher>>();
 
 /** Call it before you read the run. An abort of `signal` counts as a change. */
 export function watchRun(session: Session, runId: string, signal: AbortSignal): RunWatch {
-  let changed = deferred<void>();
+  let changed = Promise.withResolvers<void>();
   const watcher = { chain: chainOf(runId), wake: (): void => changed.resolve() };
   const watchers = watchersOf.get(session) ?? new Set();
   watchers.add(watcher);
@@ -31,7 +30,7 @@ export function watchRun(session: Session, runId: string, signal: AbortSignal): 
   return {
     untilChanged: async (limitMs) => {
       await waitAtMost(changed.promise, limitMs);
-      changed = deferred();
+      changed = Promise.withResolvers();
     },
     stop: () => {
       watchers.delete(watcher);

@@ -11,7 +11,6 @@
  * 4. Repeated scan failures end both, so that a standby can take over. A corrupt row is not such a failure, because
  *    every process would read the same row.
  */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { type Scanner, createScanner } from "../../../shared/core/broker/consumers/scanner.ts";
 import { scanWithScanners } from "../../../shared/identity/server/scan.ts";
@@ -74,7 +73,7 @@ export async function openScanners(deps: ScannersDeps): Promise<Scanners> {
 
   let claimed: Row<PrimaryRow> | undefined;
   let isLost = false;
-  const { promise: ended, resolve: end } = deferred<unknown>();
+  const { promise: ended, resolve: end } = Promise.withResolvers<unknown>();
   const fail = (cause: unknown): void => {
     isLost = true;
     end(cause);

@@ -3,7 +3,6 @@
  * and its settings (`RunnerInput`) arrive on standard input, which keeps API keys off the disk.
  */
 import { text } from "node:stream/consumers";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { withTimeout } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Controls, RunnerContext, StopReason } from "./context.ts";
@@ -32,7 +31,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
     .concat(serverSecrets(input, SECRET_NAME), a2a?.secrets ?? [], Object.values(a2a?.headers ?? {}))
     .filter((value) => value.length >= MIN_SECRET_LENGTH);
   const stopping = new AbortController();
-  const stopped = deferred<{ how: StopReason; failure: Failure | undefined }>();
+  const stopped = Promise.withResolvers<{ how: StopReason; failure: Failure | undefined }>();
   const releasers: Parameters<RunnerContext["onStop"]>[0][] = [];
   const stop = (how: StopReason, failure?: Failure): void => {
     stopped.resolve({ how, failure });
@@ -56,7 +55,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
   });
 
   context.status.save({ canDrain: true, keepsSendersApart: true });
-  const controls = deferred<Controls>();
+  const controls = Promise.withResolvers<Controls>();
   await serveControl(socketPath(dir, "control"), dispatch(context, controls.promise, stop));
   const { startMs } = context.timings;
   withTimeout(startAgent(context), startMs, () =>
@@ -82,7 +81,7 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
   const ofPreset = presetWarnings(context.preset, { ...context.launch, env: context.command.env });
   for (const warning of [...ofPreset, ...(context.launch.project?.warnings ?? [])])
     context.status.warn(warning, warning);
-  const permitting = deferred<PermitCall>();
+  const permitting = Promise.withResolvers<PermitCall>();
   await Promise.all([superviseSandbox(context), serveServers(context, permitting.promise)]);
   context.stopping.throwIfAborted();
   if (context.preset.driver === "program") return startProgram(context);

@@ -5,7 +5,6 @@
  * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts. The next driver
  * fetches the reply of a call that is cut off, but not every service supports that.
  */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import {
   type Diagnostic,
   type JournalEntry,
@@ -60,7 +59,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
   const dispatcher = createDispatcher({ ...run, entries: journal.stored.entries });
   const countTime = await trackWork(run, journal.stored.entries);
   const log = createRunLog(host, row.runId);
-  const stopped = deferred<void>();
+  const stopped = Promise.withResolvers<void>();
   const sliceEndsAt = host.now() + TIME_SLICE_MS;
   let decision: Stop | undefined;
   let drainUntil: number | undefined;

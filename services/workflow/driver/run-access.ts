@@ -6,7 +6,6 @@
  *    is unloaded or a renewal of that login is denied.
  * 2. Calls and posts use a connection with the run's own credential.
  */
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -26,7 +25,7 @@ export type RunAccess = {
 
 export function createRunAccess(host: HostContext, runId: string): RunAccess {
   const connections: Promise<Connection>[] = [];
-  const closed = deferred<void>();
+  const closed = Promise.withResolvers<void>();
   let refusal: (() => CotalError) | undefined;
   let unusedLogin: RunLogin | undefined;
 

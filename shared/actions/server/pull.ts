@@ -6,7 +6,6 @@
  * quickly, and `stop` waits for them.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
-import { deferred } from "../../core/async/deferred.ts";
 import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { newInbox } from "../../core/broker/connection/inbox.ts";
 import { BrokerStatus, statusOf } from "../../core/broker/headers.ts";
@@ -32,7 +31,7 @@ const PULL = Buffer.from(JSON.stringify({ batch: 1, expires: EXPIRES_MS * 1e6 })
 
 export function startPulling({ nc, subject, capacity, onMessage, onFailure }: PullOptions): Puller {
   const inbox = newInbox(nc);
-  const idle = deferred<void>();
+  const idle = Promise.withResolvers<void>();
   // `outstanding` counts unanswered pulls. `backlog` is how many messages were still waiting at the last delivery.
   let [outstanding, backlog] = [0, 0];
   let isStopped = false;

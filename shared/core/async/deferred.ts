@@ -1,4 +1,4 @@
-/** Returns a promise and the function that resolves it. Node 20 lacks `Promise.withResolvers`. */
+/** Returns a promise and the function that resolves it. */
 export function deferred<T>(): { readonly promise: Promise<T>; readonly resolve: (value: T) => void } {
   let resolve!: (value: T) => void;
   const promise = new Promise<T>((settle) => (resolve = settle));

@@ -1,5 +1,4 @@
 /** Collects everything that can stop a daemon and reports the first, so that there is one drain and one exit. */
-import { deferred } from "../../core/async/deferred.ts";
 import { ExitCode } from "./exit-codes.ts";
 import type { Host, StopSignal } from "./host.ts";
 import { type Log, limitRepeats } from "./log.ts";
@@ -23,7 +22,7 @@ export type Stops = {
 
 /** With `parentIpc`, the daemon also stops when its parent process closes the IPC channel. */
 export function watchStops(host: Host, log: Log, parentIpc: boolean): Stops {
-  const { promise, resolve } = deferred<StopReason>();
+  const { promise, resolve } = Promise.withResolvers<StopReason>();
   const limited = limitRepeats(log, { now: host.now });
   const received = new Set<StopSignal>();
   let uncaught = false;

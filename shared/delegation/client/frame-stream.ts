@@ -5,7 +5,6 @@
  * 1. At most `window` frames are sent and not yet consumed, so neither side buffers more than that.
  * 2. Nothing is resent. A missing frame, a silent peer or a closed connection ends the stream as `disconnected`.
  */
-import { deferred } from "../../core/async/deferred.ts";
 import type { Connection } from "../../core/broker/connection/connection.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
@@ -33,9 +32,9 @@ export class FrameStream<In, Out extends object> {
   readonly #options: StreamOptions<In>;
   readonly #queue: In[] = [];
   readonly #ending = new AbortController();
-  readonly #closed = deferred<StreamEnd>();
+  readonly #closed = Promise.withResolvers<StreamEnd>();
   readonly #heartbeat: NodeJS.Timeout;
-  #changed = deferred<void>();
+  #changed = Promise.withResolvers<void>();
   #sent = 0;
   #acknowledged = 0;
   #consumed = 0;
@@ -157,6 +156,6 @@ export class FrameStream<In, Out extends object> {
 
   #notify(): void {
     this.#changed.resolve();
-    this.#changed = deferred();
+    this.#changed = Promise.withResolvers();
   }
 }

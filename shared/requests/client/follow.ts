@@ -1,5 +1,4 @@
 /** Waits for a request that this actor has sent. It reads nothing from the inbox, so several sessions can wait. */
-import { deferred } from "../../core/async/deferred.ts";
 import { repeat } from "../../core/async/retry.ts";
 import { pause, waitAtMost } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
@@ -97,7 +96,7 @@ async function* untilEnded(link: RequestLink, id: string, following: Following):
   let agent: string | undefined;
   /** When `report` was read, or 0 if the state has changed since. */
   let readAt = 0;
-  let woken = deferred<void>();
+  let woken = Promise.withResolvers<void>();
   let awaitsResend = false;
 
   const hasEnded = (): boolean => report !== undefined && !isOpenState(report.state);
@@ -142,7 +141,7 @@ async function* untilEnded(link: RequestLink, id: string, following: Following):
   try {
     for (;;) {
       signal.throwIfAborted();
-      woken = deferred();
+      woken = Promise.withResolvers();
       if (!hasEnded() && Date.now() >= nextReadAt()) {
         // An update that arrives during the read sets this back, and so causes another read.
         readAt = Date.now();

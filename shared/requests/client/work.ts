@@ -1,5 +1,4 @@
 /** A recipient's work on one request: it learns of a cancellation, and streams its answer. */
-import { deferred } from "../../core/async/deferred.ts";
 import { retry } from "../../core/async/retry.ts";
 import { waitAtMost } from "../../core/async/wait.ts";
 import { isCode } from "../../core/broker/errors.ts";
@@ -98,7 +97,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   if (state === "untracked" || unneeded.signal.aborted) return untracked;
 
   let hasEnded = false;
-  let woken = deferred<void>();
+  let woken = Promise.withResolvers<void>();
   const draft = new DraftWriter(id, (update) => link.send(from.id, update));
   const stopListening = link.listen(id, ({ kind }, sender) => {
     if (kind === "resend" && sender === from.id) draft.resend();
@@ -107,7 +106,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   const watch = async (): Promise<void> => {
     for (let lateChecks = 0; lateChecks < MAX_LATE_CHECKS; lateChecks += Number(unneeded.signal.aborted)) {
       await waitAtMost(woken.promise, POLL_MS);
-      woken = deferred();
+      woken = Promise.withResolvers();
       if (hasEnded || link.closing.aborted) return;
       await readState();
     }

@@ -10,7 +10,6 @@ import {
   JsonRpcTransportHandler,
   ServerCallContext,
 } from "@a2a-js/sdk/server";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 
 const part = ($case: string, value: unknown, filename = "") => ({ content: { $case, value }, filename, mediaType: "" });
 
@@ -23,7 +22,7 @@ type Relay = (argument: string, metadata: Record<string, string>) => Promise<str
 export async function startA2aServer({ streaming = true, cardUrl = "http://localhost:1/rpc", executor = null } = {}) {
   const seen = { executions: [] as string[], cancels: 0, authorizations: [] as (string | undefined)[] };
   const contexts = new Map<string, string>();
-  const released = deferred<void>();
+  const released = Promise.withResolvers<void>();
   const hooks: { intercept?: Intercept; relay?: Relay } = {};
 
   const execute = async ({ taskId, contextId, userMessage, task }, bus) => {

@@ -1,12 +1,11 @@
 /** How sign-ins share the console's connecting slots. */
 import { expect, test } from "vitest";
 import { createConnectQueue } from "../../../console/server/connect-queue.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 
 const connect = (): Promise<string> => Promise.resolve("connected");
 
 test("a source that fills its queue blocks only itself, and only until its attempts fail", async () => {
-  const [queue, stalled] = [createConnectQueue(), deferred<void>()];
+  const [queue, stalled] = [createConnectQueue(), Promise.withResolvers<void>()];
   const fail = (): Promise<never> => stalled.promise.then(() => Promise.reject(new Error("denied")));
   const attempts = Promise.allSettled(Array.from({ length: 32 }, () => queue("noisy", fail)));
   await expect(queue("noisy", connect)).rejects.toMatchObject({ code: "resource-exhausted" });

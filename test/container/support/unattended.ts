@@ -2,7 +2,6 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { printed } from "../../support/harness/printed.ts";
 import { blockWith } from "../../support/programs/documented.ts";
@@ -30,7 +29,7 @@ export type Service = {
 
 function startProgram(file: string, args: string[], cwd: string, env = {}): ServiceProcess {
   const child = execa(file, args, { cwd, env, reject: false, stdin: "ignore" });
-  const [approval, ready] = [deferred<string>(), deferred<string>()];
+  const [approval, ready] = [Promise.withResolvers<string>(), Promise.withResolvers<string>()];
   const ended = child.then(({ stdout, stderr }) => (printed("service", stdout + stderr), stderr));
   child.stdout.on("data", (data) => {
     const id = /(?:cotal approve |"approval": ")([^"\s]+)/.exec(String(data))?.[1];

@@ -1,7 +1,6 @@
 /** A service in a local space that records what it executes. Revision 2 adds two commands and an argument. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { onTestFinished } from "vitest";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { defineAction, defineCluster, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
 import { connect } from "../../../shared/sdk/index.ts";
@@ -53,7 +52,7 @@ export async function createLedgerService(space: WorkflowSpace) {
     untilExecuted: (text: string) => until(`${text} has arrived`, () => executed.includes(text)),
     /** Returns the function that lets the handler finish. */
     hold: (text: string): (() => void) => {
-      const { promise, resolve } = deferred<void>();
+      const { promise, resolve } = Promise.withResolvers<void>();
       held.set(text, promise);
       onTestFinished(() => resolve());
       return resolve;

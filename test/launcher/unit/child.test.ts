@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type ChildOptions, trackChild } from "../../../launcher/processes/child.ts";
 import { watchStart } from "../../../launcher/processes/start-limit.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { pretendPlatform } from "../../support/programs/platform.ts";
 
@@ -42,7 +41,7 @@ function work(settled: Promise<unknown>, maxMs?: number) {
 }
 
 async function expectToOutlastIdleLimit(): Promise<void> {
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const reports: string[] = [];
   const working = work(promise);
   // Four reports take more checks than the idle limit.

@@ -1,7 +1,6 @@
 /** Erasing the requests of SDK programs, in a space without a manager or a workflow host. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { erase as eraseWith } from "../../../cli/requests/erase/erase.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pause, whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { RequestRow, requestKey } from "../../../shared/requests/rows.ts";
@@ -41,7 +40,7 @@ const answerOf = async (from: Session, ...args: Parameters<Session["request"]>) 
   (await from.request(...args)).result();
 
 test("an open request and its child are cancelled, and repeating its key runs nothing", async () => {
-  const [started, stopped] = [deferred<void>(), deferred<void>()];
+  const [started, stopped] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let calls = 0;
   const worker = await member(async ({ signal }) => {
     started.resolve();

@@ -4,7 +4,6 @@ import { once } from "node:events";
 import { mkdtempSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import type { WriteCrashPoint } from "../../../shared/core/broker/storage/write.ts";
 import { ServingClient } from "../../../shared/serving/index.ts";
 import { createPrivate } from "../../../shared/identity/keys/folder.ts";
@@ -34,7 +33,7 @@ async function startProcess({ url, state }: GatewaySpace, party: Party, point: W
 
 /** Runs a processor or gateway in this process. It makes no write after its crash point. */
 async function startSimulated({ parts }: GatewaySpace, party: Party, point: WriteCrashPoint): Promise<Doomed> {
-  const { promise: crashed, resolve: kill } = deferred<void>();
+  const { promise: crashed, resolve: kill } = Promise.withResolvers<void>();
   const setup = { crashAt: { ...point, kill } };
   if (party.party === "processor")
     return { url: "", crashed: crashed.then(parts.startProcessor(party.configuration, setup).stop) };

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { administrationHandlers } from "../../../services/serving/administration.ts";
 import type { ServingStore } from "../../../services/serving/store.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { directPage } from "../../../shared/core/broker/storage/reads.ts";
 import { decode } from "../../../shared/serving/contract/codec.ts";
 import { PolicyAnswer } from "../../../shared/serving/contract/commands.ts";
@@ -48,7 +47,7 @@ async function startApplication(space: GatewaySpace, service: string) {
   const { parts, hostCredential: credential } = space;
   const setup = { url: space.url, credential, service, endpoint: `com.example.${service}`, origin: parts.origin };
   const [invocations, cancellations]: [Invocation[], Invocation[]] = [[], []];
-  const { promise: released, resolve: release } = deferred<void>();
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
   await space.call("endpoint-assign", { endpoint: setup.endpoint, owner: "acme" });
   const host = await hostApplication(setup, {
     handle: async (invocation) => {
@@ -68,7 +67,7 @@ export async function createService(space: GatewaySpace, name: string) {
   const { store } = parts;
   const application = await startApplication(space, name);
   const { endpoint } = application.setup;
-  const created = deferred<void>();
+  const created = Promise.withResolvers<void>();
   const handlers = administrationHandlers({
     ...parts,
     url: gateway.url,

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { signedIn } from "../../../shared/local/signed-in.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome, type Session } from "../../../shared/sdk/index.ts";
 import { deniedCall } from "../../../shared/endpoints/client/call-errors.ts";
@@ -144,7 +143,7 @@ function recordingEndpoint() {
     return { text };
   };
   const hold = (text: string): (() => void) => {
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     held.set(text, promise);
     return resolve;
   };

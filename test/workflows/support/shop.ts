@@ -1,6 +1,5 @@
 /** An endpoint whose work ignores cancellation, and that records when each piece of it starts and ends. */
 import { signedIn } from "../../../shared/local/signed-in.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "../../../shared/sdk/endpoint/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { WorkflowSpace } from "../../support/workflows/workflow-space.ts";
@@ -57,7 +56,7 @@ export async function openShop(space: WorkflowSpace) {
     fail: (what: string): void => void work.set(what, () => Promise.reject(new Error(`cannot ${what}`))),
     /** Returns the function that lets the work finish. */
     hold: (what: string): (() => void) => {
-      const { promise, resolve } = deferred<void>();
+      const { promise, resolve } = Promise.withResolvers<void>();
       work.set(what, () => promise);
       space.defer(resolve);
       return resolve;

@@ -10,7 +10,6 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { deferred } from "../../../../shared/core/async/deferred.ts";
 import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import {
@@ -159,9 +158,9 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
   const path = socketPath(dir, "control");
   const released = new AbortController();
   const listeners = new Set<(status: RunnerStatus) => void>();
-  const reached = deferred<void>();
-  const started = deferred<RunnerStatus>();
-  const exited = deferred<RunnerStatus>();
+  const reached = Promise.withResolvers<void>();
+  const started = Promise.withResolvers<RunnerStatus>();
+  const exited = Promise.withResolvers<RunnerStatus>();
   const isRunning = watchProcess(identity);
   let status = readStatus(dir);
 

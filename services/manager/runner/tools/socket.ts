@@ -1,7 +1,6 @@
 /** The socket on which an agent reaches its MCP tools. The MCP server is loaded when the agent first connects. */
 import type { Socket } from "node:net";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
-import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
@@ -29,7 +28,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
   const { allowSubscribe, allowPublish, capabilities = [] } = launch.persona;
   const permissions = { allowSubscribe, allowPublish, capabilities, role: launch.access.role };
   const warning = `it has not connected to Cotal's tools; ${preset.toolsHint ?? "check that it supports MCP servers"}`;
-  const started = deferred<HostOf>();
+  const started = Promise.withResolvers<HostOf>();
   const threads = new Map<Socket, string | undefined>();
   const maxConnections = MAX_CONNECTIONS + (hasThreads(launch.persona) ? 2 * THREAD_LIMITS.openIfNotReopenable : 0);
   let names: readonly string[] = [];

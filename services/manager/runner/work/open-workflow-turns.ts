@@ -4,7 +4,6 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { LRUCache } from "lru-cache";
-import { deferred } from "../../../../shared/core/async/deferred.ts";
 import { type Usage, totalUsage } from "../../../../shared/agents/contract/usage.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { assertUsableJsonSchema } from "../../../../shared/requests/contract/answer-check.ts";
@@ -56,7 +55,7 @@ type OpenTurn = {
   /** Why the last call of `cotal_answer` was refused. */
   refusal?: string;
   steered?: string[];
-} & ReturnType<typeof deferred<TurnResult>>;
+} & PromiseWithResolvers<TurnResult>;
 
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
@@ -116,7 +115,7 @@ export function createWorkflowTurns(
       if (turn.jsonSchema !== undefined) assertUsableJsonSchema(turn.jsonSchema);
       const files = attachFiles(context, turn, threadOf(context.launch, turn.from));
       const lastProblem = takeLastProblem(turn);
-      const waiting = { turn, files, lastProblem, attempts: 0, ...deferred<TurnResult>() };
+      const waiting = { turn, files, lastProblem, attempts: 0, ...Promise.withResolvers<TurnResult>() };
       open.set(key, waiting);
       // After a restart, the replies to an earlier prompt continue the turn.
       if (parents?.isWaiting(key) === true) queue.emit("added");

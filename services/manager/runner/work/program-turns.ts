@@ -1,7 +1,6 @@
 /** Workflow turns of an SDK program, which fetches and ends each with the manager's `turn-yield`. */
 import { join } from "node:path";
 import type { ProgramTurn, YieldedTurn } from "../../../../shared/agents/contract/manager-shapes.ts";
-import { deferred } from "../../../../shared/core/async/deferred.ts";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
@@ -28,11 +27,11 @@ export function programTurns(
   const store = openStore(dir);
   const queue = new InputQueue(store);
   const workflows = createWorkflowTurns(context, store, queue);
-  const asked = deferred<void>();
-  let added = deferred<void>();
+  const asked = Promise.withResolvers<void>();
+  let added = Promise.withResolvers<void>();
   queue.on("added", () => {
     added.resolve();
-    added = deferred<void>();
+    added = Promise.withResolvers<void>();
   });
   let hasAsked = false;
   let endTagging: (() => void) | undefined;

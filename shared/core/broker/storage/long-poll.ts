@@ -1,6 +1,5 @@
 /** Holds a read open until a stream has something new, without creating a consumer. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { deferred } from "../../async/deferred.ts";
 import { waitAtMost } from "../../async/wait.ts";
 import { type StreamPosition, leaderNext } from "./leader.ts";
 
@@ -16,7 +15,7 @@ export async function waitForEntry(
   signal: AbortSignal,
 ): Promise<void> {
   const endsAt = performance.now() + MAX_WAIT_MS;
-  let woken = deferred<true>();
+  let woken = Promise.withResolvers<true>();
   const wake = (): void => woken.resolve(true);
   const subscription = nc.subscribe(filter, { callback: wake });
   signal.addEventListener("abort", wake);
@@ -26,7 +25,7 @@ export async function waitForEntry(
       if ((await leaderNext(nc, stream, filter, after + 1)) !== undefined) return;
       const published = await waitAtMost(woken.promise, Math.max(1, Math.min(delayMs, endsAt - performance.now())));
       delayMs = published ? RECHECK.afterPublishMs : delayMs * RECHECK.factor;
-      woken = deferred();
+      woken = Promise.withResolvers();
     }
   } finally {
     signal.removeEventListener("abort", wake);

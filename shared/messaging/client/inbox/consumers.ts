@@ -8,7 +8,6 @@
  * 3. A missing durable (`absence.ts`) causes an event and a read error. It never looks like an empty inbox.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { deferred } from "../../../core/async/deferred.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";
 import { type SpaceNames, dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../core/contract/names.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
@@ -85,7 +84,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
   let closed = false;
   let pausing: Promise<void> | undefined;
   let leaving: Promise<void> | undefined;
-  const roleOpened = deferred<void>();
+  const roleOpened = Promise.withResolvers<void>();
 
   const stateListener = (rail: DurableRail, durable: string) => (state: PullState, before: PullState) => {
     if (state === "missing") {

@@ -7,7 +7,6 @@
  */
 import { randomBytes } from "node:crypto";
 import { backoffDelay } from "../../../core/async/backoff.ts";
-import { deferred } from "../../../core/async/deferred.ts";
 import { retry } from "../../../core/async/retry.ts";
 import { pause, waitAtMost } from "../../../core/async/wait.ts";
 import { watchDenials } from "../../../core/broker/connection/denials.ts";
@@ -75,7 +74,7 @@ export async function hostUnattended(
   await current.connection.nc.flush().catch(() => undefined);
 
   const stopping = new AbortController();
-  const closed = deferred<CotalError | undefined>();
+  const closed = Promise.withResolvers<CotalError | undefined>();
   let shutdown: Promise<void> | undefined;
   const stop = (cause?: CotalError): Promise<void> =>
     (shutdown ??= (async () => {
@@ -178,7 +177,7 @@ function connector(options: SessionOptions, hosted: HostedEndpoint, contract: Co
     const nonce = generateNonce(randomBytes);
     const inbox = inboxPrefix(instanceId, nonce);
     // A request can arrive before `openIncarnation` has returned the connection.
-    const caller = deferred<Call>();
+    const caller = Promise.withResolvers<Call>();
     const call: Call = async (...args) => (await caller.promise)(...args);
     const incarnation = await openIncarnation({
       lost,

@@ -5,7 +5,6 @@
  * A fork spawns new agents, but the steps that it copied name the parent run's agents. So the program keeps seeing the
  * parent's agent ids, which are replaced with the new ones in each request to the host.
  */
-import { deferred } from "../../../core/async/deferred.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { mapFields } from "../runtime/data.ts";
@@ -63,7 +62,7 @@ export class Agents {
   /** Joins the queue for an agent's turns. The caller must `leave`, even if it stops waiting for `ready`. */
   enqueue(agent: string): { readonly ready: Promise<void>; readonly leave: () => void } {
     const ready = this.#lastInQueue.get(agent) ?? Promise.resolve();
-    const left = deferred<void>();
+    const left = Promise.withResolvers<void>();
     this.#lastInQueue.set(
       agent,
       ready.then(() => left.promise),

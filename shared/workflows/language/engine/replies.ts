@@ -2,7 +2,6 @@
  * `wait(replied(agent))` in the standard language, where it means a finished turn of this run. The engine finds that
  * turn in the journal, so the host only enforces the wait's timeout.
  */
-import { deferred } from "../../../core/async/deferred.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import type { EffectRequest, JournalEntry } from "../types.ts";
 import type { Completion } from "./outcomes.ts";
@@ -10,7 +9,7 @@ import type { Completion } from "./outcomes.ts";
 export const awaitsTurn = (request: EffectRequest): boolean =>
   request.standard && request.kind === "wait" && request.input.event.event === "replied";
 
-type Signal = ReturnType<typeof deferred<void>>;
+type Signal = PromiseWithResolvers<void>;
 
 export class Replies {
   /** By agent id, its finished turns in order. */
@@ -42,7 +41,7 @@ export class Replies {
   }
 
   #firstTurn(agent: string): Signal {
-    const first = this.#firstTurns.get(agent) ?? deferred<void>();
+    const first = this.#firstTurns.get(agent) ?? Promise.withResolvers<void>();
     this.#firstTurns.set(agent, first);
     return first;
   }

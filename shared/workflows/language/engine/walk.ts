@@ -9,7 +9,6 @@
  *    branch that has already lost a race could act before the winner has been replayed.
  */
 import type { StepTable } from "../library/step-table.ts";
-import { deferred } from "../../../core/async/deferred.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../core/contract/errors.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
@@ -54,7 +53,7 @@ export class Walk {
    * outcome unknown, so such a run may also use the process's memory reserve.
    */
   readonly memory = new MemoryShare(() => [...this.open.values()].some(({ kind }) => kind === "call"));
-  readonly halted = deferred<void>();
+  readonly halted = Promise.withResolvers<void>();
   haltedBy: Halt | undefined;
   programHash = "";
   output: Json = null;

@@ -4,7 +4,6 @@
  * A stream is read on after a fault, and briefly after its final status. What else it has shows whether an answer is
  * complete, and some servers cancel a task whose stream is closed.
  */
-import { deferred } from "../../../../../shared/core/async/deferred.ts";
 import { waitAtMost } from "../../../../../shared/core/async/wait.ts";
 import type { TaskView } from "./answer/task-view.ts";
 import { LimitExceeded, isBrokenReply } from "./http.ts";
@@ -39,7 +38,7 @@ export class Reply {
   hasLostEvent = false;
 
   readonly #options: ReplyOptions;
-  #changed = deferred<void>();
+  #changed = Promise.withResolvers<void>();
   #failure: { readonly error: unknown } | undefined;
   #mayEndHere = false;
   #loggedFaults = 0;
@@ -144,7 +143,7 @@ export class Reply {
       this.#loggedFaults += 1;
     }
     const { resolve } = this.#changed;
-    this.#changed = deferred<void>();
+    this.#changed = Promise.withResolvers<void>();
     resolve();
   }
 }
