@@ -15,7 +15,7 @@ export const termsOf = (query: string): string[] =>
 export function createMatcher(query: string): (text: string) => Snippet | undefined {
   const sources = termsOf(query)
     .toSorted((a, b) => b.length - a.length)
-    .map((term) => RegExp.escape(term.replaceAll(/\s+/g, " ")));
+    .map((term) => term.replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&").replaceAll(/\s+/g, " "));
   const patterns = sources.map((source) => new RegExp(source, "iu"));
   const any = new RegExp(`(${sources.join("|")})`, "iu");
   return (original) => {
