@@ -1,15 +1,15 @@
 /**
  * Signing and verification with nkeys, using `node:crypto`. The nkeys library signs about 70 times slower, so it is
- * used only to encode keys.
+ * used only to generate and validate keys.
  *
  * Invariant: a seed is exported only through `seedText`, for writing to a 0600 file. It never appears in logs or
  * errors.
  */
 import { type KeyObject, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
 import { type KeyPair, Prefix, createAccount, createOperator, createUser, fromPublic, fromSeed } from "@nats-io/nkeys";
-import { Codec } from "@nats-io/nkeys/lib/codec.js";
 import { LRUCache } from "lru-cache";
 import { badRequest } from "../contract/errors.ts";
+import { encodeNkey, fromBase32, publicPrefixOf, rawSeed } from "./nkey-text.ts";
 
 export type KeyKind = "operator" | "account" | "user";
 
@@ -49,7 +49,7 @@ export function keyFromSeed(seed: string): SigningKey {
 }
 
 /** Writes 32 bytes as a public user key. */
-export const encodeUserKey = (raw: Uint8Array): string => Buffer.from(Codec.encode(Prefix.User, raw)).toString();
+export const encodeUserKey = (raw: Uint8Array): string => encodeNkey(Prefix.User, raw);
 
 /** A canonical seed has zeros in the two unused bits of its last character. */
 export const isCanonicalSeed = (seed: string): boolean => /[AEIMQUY4]$/.test(seed);
@@ -64,16 +64,16 @@ function wrap(nkey: KeyPair): SigningKey {
     type: "pkcs8",
   });
   // Derive the public key with `node:crypto`. The library's JavaScript would delay the start of every program.
-  const { prefix } = Codec.decodeSeed(nkey.getSeed());
+  const prefix = publicPrefixOf(seed);
   const raw = Buffer.from(createPublicKey(native).export({ format: "jwk" }).x ?? "", "base64url");
-  const publicKey = prefix === Prefix.Curve ? nkey.getPublicKey() : Buffer.from(Codec.encode(prefix, raw)).toString();
+  const publicKey = prefix === Prefix.Curve ? nkey.getPublicKey() : encodeNkey(prefix, raw);
   const signNative = (data: Uint8Array): Uint8Array => new Uint8Array(sign(null, data, native));
   // Cached because the JWT library requests it for every signature, and nkeys derives it each time.
   let privateKey: Uint8Array | undefined;
   const pair: KeyPair = {
     getPublicKey: () => publicKey,
     getPrivateKey: () =>
-      (privateKey ??= Codec.encode(Prefix.Private, Buffer.concat([Codec.decodeSeed(nkey.getSeed()).buf, raw]))),
+      (privateKey ??= new TextEncoder().encode(encodeNkey(Prefix.Private, Buffer.concat([rawSeed(seed), raw])))),
     getSeed: () => nkey.getSeed(),
     sign: signNative,
     verify: (data, signature) => verifyNative(publicKey, data, signature),
@@ -87,15 +87,10 @@ function wrap(nkey: KeyPair): SigningKey {
   return { publicKey, sign: signNative, seedText: () => seed, pair };
 }
 
-/** Returns the 32 key bytes of a seed, between its two prefix bytes and checksum. The caller must validate it first. */
-export function rawSeed(seed: string): Buffer {
-  return base32(seed).subarray(2, 34);
-}
-
 /** Returns the 32 key bytes of a public nkey, which lie between its prefix byte and checksum. Throws if invalid. */
 export function rawPublicKey(publicKey: string): Buffer {
   fromPublic(publicKey);
-  return base32(publicKey).subarray(1, 33);
+  return fromBase32(publicKey).subarray(1, 33);
 }
 
 /** Whether the text matches the nkey pattern `kind` and has a valid checksum. */
@@ -128,20 +123,4 @@ export function verifyNative(publicKey: string, data: Uint8Array, signature: Uin
   } catch {
     return false;
   }
-}
-
-function base32(text: string): Buffer {
-  const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-  const bytes: number[] = [];
-  let bits = 0;
-  let buffer = 0;
-  for (const character of text) {
-    buffer = ((buffer << 5) | alphabet.indexOf(character)) & 0xfff;
-    bits += 5;
-    if (bits >= 8) {
-      bits -= 8;
-      bytes.push((buffer >> bits) & 0xff);
-    }
-  }
-  return Buffer.from(bytes);
 }

@@ -12,12 +12,12 @@
  */
 import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
 import { Prefix, createCurve, fromCurveSeed } from "@nats-io/nkeys";
-import { Codec } from "@nats-io/nkeys/lib/codec.js";
 import { LRUCache } from "lru-cache";
 import nacl from "tweetnacl";
 import { badRequest } from "../contract/errors.ts";
 import { CURVE_NKEY } from "../contract/grammar.ts";
-import { isCanonicalSeed, isPublicKey, invalidSeed, rawPublicKey, rawSeed } from "./keys.ts";
+import { isCanonicalSeed, isPublicKey, invalidSeed, rawPublicKey } from "./keys.ts";
+import { encodeNkey, rawSeed } from "./nkey-text.ts";
 
 /** The DER prefix of an X25519 private key (PKCS#8). The 32 raw bytes follow. */
 const PKCS8_PREFIX = Buffer.from("302e020100300506032b656e04220420", "hex");
@@ -60,7 +60,7 @@ export function curveKeyFromSeed(text: string): CurveKey {
 function publicKeyOf(secret: Buffer): string {
   const key = createPrivateKey({ key: Buffer.concat([PKCS8_PREFIX, secret]), format: "der", type: "pkcs8" });
   const raw = createPublicKey(key).export({ format: "der", type: "spki" }).subarray(-secret.length);
-  return Buffer.from(Codec.encode(Prefix.Curve, raw)).toString();
+  return encodeNkey(Prefix.Curve, raw);
 }
 
 function wrap(seed: string): CurveKey {
