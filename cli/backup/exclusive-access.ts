@@ -1,5 +1,5 @@
 /** Checks that no other connection to the store account could write during a restore. */
-import type { NatsConnection } from "@nats-io/transport-node";
+import { type NatsConnection, TimeoutError } from "@nats-io/transport-node";
 import { z } from "zod";
 import { retry } from "../../shared/core/async/retry.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
@@ -30,10 +30,16 @@ export async function assertExclusiveAccess(nc: NatsConnection): Promise<void> {
 async function countOtherConnections(nc: NatsConnection): Promise<number> {
   const answers = await nc.requestMany(sys.ownConnections, JSON.stringify({ limit: 1 }), {
     strategy: "stall",
-    maxWait: WAIT_MS,
+    // A limit on the total time could cut short the wait for another server.
+    maxWait: Infinity,
+    timeout: WAIT_MS,
     stall: QUIET_MS,
   });
   let others = -1;
-  for await (const answer of answers) others += ConnzReply.parse(answer.json()).data.total;
+  try {
+    for await (const answer of answers) others += ConnzReply.parse(answer.json()).data.total;
+  } catch (thrown) {
+    if (!(thrown instanceof TimeoutError)) throw thrown;
+  }
   return others;
 }

@@ -497,5 +497,5 @@ async function runCommand([command = "", ...rest]: readonly string[]): Promise<n
   }
 }
 
-// Exit explicitly: nats.js leaves a socket open if a connection attempt is abandoned before the server's INFO.
+// Exit explicitly, so that an abandoned connection attempt cannot keep the process running.
 void main().then((code) => process.exit(code));

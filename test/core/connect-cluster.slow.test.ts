@@ -118,7 +118,6 @@ test.each([1, 3])("a wrong password fails the initial connect with %i servers", 
 
 test.each([1, 3])("dropped logins are retried with %i servers", async (configured) => {
   isDropping = true;
-  // nats.js waits for the whole timeout where a socket closes during its login.
   const { seen, link } = dialing("right", { servers: servers.slice(0, configured), timeoutMs: 250 });
   await until("many rounds were dropped", () => codes(seen).length >= MANY);
   expect(new Set(codes(seen))).toEqual(new Set(["unavailable"]));

@@ -151,20 +151,59 @@ test("a rejected login has the same error as in nats.js", async () => {
   await expect((await open()).moveTo("nobody")).rejects.toEqual(expected);
 });
 
-test("a callback that throws on the new socket causes a warning and a reconnect", async () => {
+test("a callback that throws on the new socket is reported, and the connection keeps working", async () => {
+  const report = vi.spyOn(console, "error").mockReturnValue();
+  onTestFinished(() => report.mockRestore());
+  const moving = await open();
+  const cause = new Error("failed");
+  const failingCallback = () => {
+    throw cause;
+  };
+  moving.nc.subscribe("throws", { callback: failingCallback });
+  const { messages } = await tap(moving.nc, "later");
+  await moving.moveTo();
+  moving.nc.publish("throws");
+  moving.nc.publish("later");
+  await moving.nc.flush();
+  expect(report).toHaveBeenCalledExactlyOnceWith(expect.objectContaining({ cause }));
+  expect([messages.length, moving.statuses]).toEqual([1, []]);
+});
+
+test("bytes that cannot be parsed on the new socket cause a warning and a reconnect", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   const moving = await open();
-  const failingCallback = () => {
-    throw new Error("secret");
-  };
-  moving.nc.subscribe("throws", { callback: failingCallback });
   await moving.moveTo();
-  moving.nc.publish("throws");
+  transportOf(moving.nc).socket.emit("data", Buffer.from("?secret\r\n"));
   await until("it has reconnected", () => moving.statuses.includes("up"));
-  const options = { code: "COTAL_READER_FAILED", detail: expect.stringContaining("failingCallback") };
+  const options = { code: "COTAL_READER_FAILED", detail: expect.stringContaining("Parser.parse") };
   expect(warn).toHaveBeenCalledWith(expect.any(String), options);
   expect(JSON.stringify(warn.mock.calls)).not.toContain("secret");
+});
+
+test("a browser's connection reconnects once when it loses the socket of its second handover", async () => {
+  const login = { user: "all", pass: "p" };
+  const nc = await wsconnect({ ...transportOptions({ servers: [webSocketUrl] }, WAIT.timeout), ...login });
+  onTestFinished(() => nc.close());
+  const options = { authenticator: () => login, timeoutMs: WAIT.timeout, closed: new AbortController().signal };
+  expect([await handOver(nc, options), await handOver(nc, options)]).toEqual([true, true]);
+  const statuses = Array.fromAsync(nc.status(), ({ type }) => type);
+  const lost = transportOf(nc);
+  dropSocket(nc);
+  await until("it has reconnected", () => transportOf(nc) !== lost && protocolOf(nc).connected);
+  await nc.flush();
+  await nc.close();
+  expect((await statuses).filter((type) => type.endsWith("connect"))).toEqual(["disconnect", "reconnect"]);
+});
+
+test("a socket that stays open for replies answers the broker's pings", async () => {
+  const { url } = await ownBroker({ lines: [USERS, `ping_interval: "250ms"`, "ping_max: 4"] });
+  const moving = await open({ servers: [url], replyWithinMs: 60_000 });
+  const old = transportOf(moving.nc);
+  await moving.moveTo();
+  const send = vi.spyOn(old.socket, "write");
+  await until("it has answered many, or is closed", () => send.mock.calls.length > 8 || old.isClosed);
+  expect(old.isClosed).toBe(false);
 });
 
 test.each(["the login", "the move"])(

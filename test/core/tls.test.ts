@@ -42,10 +42,16 @@ test("a broker without TLS is refused", async () => {
   await expect(connectTo({}, {})).rejects.toMatchObject({ cause: { message: "server does not support 'tls'" } });
 });
 
-test("a certificate for localhost is valid only on the loopback interface", () => {
+test.each(["name", "address"])("a certificate for localhost is valid only on the loopback interface, by %s", (kind) => {
   const certificate = { subjectaltname: "DNS:localhost" } as PeerCertificate;
   const check = (remoteAddress: string) =>
-    checkDialedAddress.call({ socket: { remoteAddress } }, "localhost", certificate);
+    checkDialedAddress.call({ socket: { remoteAddress } }, kind === "name" ? "localhost" : remoteAddress, certificate);
   expect(check("127.0.0.1")).toBeUndefined();
   expect(check("192.0.2.1")).toMatchObject({ code: "ERR_TLS_CERT_ALTNAME_INVALID" });
+});
+
+test("a certificate for localhost is not valid for another name of the loopback interface", () => {
+  const certificate = { subjectaltname: "DNS:localhost" } as PeerCertificate;
+  const error = checkDialedAddress.call({ socket: { remoteAddress: "127.0.0.1" } }, "broker.test", certificate);
+  expect(error).toMatchObject({ code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 });

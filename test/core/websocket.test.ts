@@ -29,7 +29,7 @@ async function open(server: string, options: Partial<ConnectOptions> = {}) {
 
 test("WebSocket and TCP connections of one process each reconnect in their own way, and carry large messages", async () => {
   const [web, tcp] = [await open(`ws://127.0.0.1:${port}/any/path`), await open(broker.url)];
-  // An application may use nats.js too, which selects its transport for the whole process.
+  // An application may use nats.js too, which must not change the transport of these connections.
   await (await connectNats({ servers: broker.url })).close();
   tcp.nc.subscribe("echo", { callback: (_error, message) => void message.respond(message.data) });
   await broker.kill();

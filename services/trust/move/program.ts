@@ -88,6 +88,6 @@ try {
 } catch (thrown) {
   const { message, next } = toCotalError(thrown);
   process.stderr.write(`error: ${message}\n${next === undefined ? "" : `  next: ${next}\n`}`);
-  // nats.js leaves a socket open if a connection attempt is abandoned.
+  // An abandoned connection attempt must not keep the process running.
   process.exit(1);
 }

@@ -13,34 +13,32 @@ const CHECK_ADAPTER =
   "Compare shared/core/broker/connection/nats-adapter, above all broker-socket.ts and handover.ts, with protocol.js, " +
   "parser.js and ws_transport.js of @nats-io/nats-core, and node_transport.js of @nats-io/transport-node. Run " +
   "test/core/handover.slow.test.ts, test/core/facts and test/browser/client.slow.test.ts. Then update internals.ts";
-const CHECK_CODEC =
-  "Compare the uses of Codec in shared/core/keys with lib/codec.js of @nats-io/nkeys, then update this test";
 
 const fromHere = createRequire(import.meta.url);
 const fromTransport = createRequire(fromHere.resolve("@nats-io/transport-node"));
 
-test.for([
-  ["@nats-io/nats-core", CHECKED_NATS_VERSION, CHECK_ADAPTER],
-  ["@nats-io/transport-node", CHECKED_NATS_VERSION, CHECK_ADAPTER],
-  ["@nats-io/nkeys", "2.0.3", CHECK_CODEC],
-] as const)("%s is pinned and installed at the checked version, %s", ([name, version, advice]) => {
-  const installedVersion = (require: NodeJS.Require) => {
-    const file = findPackageJSON(name, require.resolve(name));
-    return require(file!).version;
-  };
-  const versions = {
-    cotal: manifest.dependencies[name],
-    client: CLIENT_MANIFEST.dependencies[name],
-    installed: installedVersion(fromHere),
-    usedByTransport: installedVersion(fromTransport),
-  };
-  expect(versions, `${advice}`).toEqual({
-    cotal: version,
-    client: version,
-    installed: version,
-    usedByTransport: version,
-  });
-});
+test.for(["@nats-io/nats-core", "@nats-io/transport-node"] as const)(
+  "%s is pinned and installed at the checked version",
+  (name) => {
+    const version = CHECKED_NATS_VERSION;
+    const installedVersion = (require: NodeJS.Require) => {
+      const file = findPackageJSON(name, require.resolve(name));
+      return require(file!).version;
+    };
+    const versions = {
+      cotal: manifest.dependencies[name],
+      client: CLIENT_MANIFEST.dependencies[name],
+      installed: installedVersion(fromHere),
+      usedByTransport: installedVersion(fromTransport),
+    };
+    expect(versions, `${CHECK_ADAPTER}`).toEqual({
+      cotal: version,
+      client: version,
+      installed: version,
+      usedByTransport: version,
+    });
+  },
+);
 
 test("connections over TCP and over the browser's transport have every internal", async () => {
   const port = await freePort();

@@ -8,7 +8,6 @@
  * - `COTAL_TEST_DURABLE`: a subject pattern that selects other steps.
  */
 import { readFileSync, rmSync } from "node:fs";
-import { createRequire } from "node:module";
 
 type Publish = (this: Protocol, subject: string, ...rest: readonly unknown[]) => void;
 type Protocol = { readonly flush: () => Promise<void> };
@@ -37,7 +36,8 @@ if (file !== undefined) {
 }
 
 if (file !== undefined || at > 0) {
-  const { ProtocolHandler } = createRequire(import.meta.url)("@nats-io/nats-core/internal") as Internal;
+  // `require` would load the CommonJS build, which the daemon does not use.
+  const { ProtocolHandler } = (await import("@nats-io/nats-core/internal")) as unknown as Internal;
   const { publish } = ProtocolHandler.prototype;
   const end = (): void => void process.kill(process.pid, when === "stop" ? "SIGSTOP" : "SIGKILL");
   ProtocolHandler.prototype.publish = function (subject, ...rest) {

@@ -103,7 +103,9 @@ async function fetchPage(front: ScanConnection, offset: number, limit: number): 
     const found: ConnectionsPage[] = [];
     const replies = await front.requestMany(sys.ownConnections, body, {
       strategy: "stall",
-      maxWait: REPLY_TIMEOUT_MS,
+      // A limit on the total time could cut short the wait for another server.
+      maxWait: Infinity,
+      timeout: REPLY_TIMEOUT_MS,
       stall: QUIET_MS,
       maxMessages: 2,
     });

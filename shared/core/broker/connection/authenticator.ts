@@ -7,7 +7,7 @@
  *    recorded and the attempt presents a credential that no server accepts.
  * 3. Secrets are not retained or logged. Only the size of the CONNECT line is recorded.
  */
-import { type Auth, type Authenticator as NatsAuthenticator } from "@nats-io/transport-node";
+import type { Auth } from "@nats-io/transport-node";
 
 export type Authenticator =
   /** A user JWT. `sign` signs the server's nonce, and `token` is passed to the auth callout. */
@@ -23,7 +23,7 @@ export type Authenticator =
   | { readonly user: string; readonly pass: () => string };
 
 export type TrackedAuthenticator = {
-  readonly authenticate: NatsAuthenticator;
+  readonly authenticate: (nonce?: string) => Auth;
   /** Number of CONNECT lines built so far. If it rose during an attempt, that attempt got as far as logging in. */
   readonly count: () => number;
   readonly sinceLoginMs: () => number;

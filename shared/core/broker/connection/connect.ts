@@ -11,7 +11,7 @@
  *    established connection (`credential-provider.ts`).
  * 4. A status event is emitted only after the change that it reports has happened.
  */
-import { type ConnectionOptions, type NatsConnection, connect } from "@nats-io/transport-node";
+import type { ConnectionOptions, NatsConnection } from "@nats-io/transport-node";
 import { alignedDelay, pause } from "../../async/wait.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { type TrackedAuthenticator, trackAuthenticator } from "./authenticator.ts";
@@ -33,15 +33,16 @@ import { enablePooledWrites } from "./nats-adapter/pooled-writes.ts";
 import { setPingDelay, setReconnectAttempts } from "./nats-adapter/protocol.ts";
 import { handOverBeforeExpiry } from "./renewal.ts";
 import { enableFastRequests } from "./requests.ts";
-import { transportOptions } from "./transport.ts";
+import { connectTransport, transportOptions } from "./transport.ts";
 import { monitorConnection } from "./monitor.ts";
 import type { CredentialProvider } from "./credential-provider.ts";
-import { type Failover, MAX_UNANSWERED_PINGS, createFailover } from "./failover.ts";
+import { type Failover, createFailover } from "./failover.ts";
 
 export type { Authenticator } from "./authenticator.ts";
 export type { ConnectOptions, Connection, ConnectionStatus, ReconnectPolicy } from "./connection.ts";
 
 const PING_MS = 5000;
+const MAX_UNANSWERED_PINGS = 2;
 /** A client that has other servers gives up on a silent one sooner. */
 const CLUSTER_PING_MS = 2000;
 /** A cluster recovers within seconds, so the default limit of the reconnect delay is lower too. */
@@ -123,7 +124,7 @@ async function connectWithRetries(
     try {
       await credentialProvider?.ready(signal);
       const firstPass = limitToOnePass(options, auth, backoff);
-      const nc = await connect({
+      const nc = await connectTransport({
         ...common,
         reconnectDelayHandler: firstPass.waitMs,
         reconnectToServer: failover.chooseServer,
@@ -198,7 +199,7 @@ async function probeEachServer(
   for (const server of options.servers) {
     if (options.signal?.aborted === true) return cancelled(options.name);
     try {
-      const nc = await connect({
+      const nc = await connectTransport({
         ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, backoff),
         ignoreClusterUpdates: true,
       });

@@ -1,6 +1,6 @@
 /**
- * The interface for credentials that are fetched asynchronously and expire. The nats.js authenticator cannot wait, so
- * `login-pacing.ts` delays each reconnect until a credential is available.
+ * The interface for credentials that are fetched asynchronously and expire. The broker waits only two seconds for a
+ * login, so `login-pacing.ts` delays each reconnect until a credential is available.
  *
  * Invariants
  * 1. No connection attempt is made while the provider has no valid credential.

@@ -5,8 +5,8 @@
  * the same. Error text is not stable either. So we probe without credentials: if a short line is answered and one of
  * the original length is dropped, twice, the length is the cause.
  */
-import { AuthorizationError, TimeoutError, type TlsOptions, connect } from "@nats-io/transport-node";
-import { transportOptions } from "./transport.ts";
+import { AuthorizationError, TimeoutError, type TlsOptions } from "@nats-io/transport-node";
+import { connectTransport, transportOptions } from "./transport.ts";
 import { connectBytes } from "./authenticator.ts";
 
 export type ProbeTarget = {
@@ -31,12 +31,11 @@ export async function isLineTooLong(target: ProbeTarget, bytes: number): Promise
 /** A rejected login counts as answered, because the server read the line. */
 async function probe(target: ProbeTarget, name: string): Promise<"answered" | "dropped" | "silent"> {
   try {
-    const nc = await connect({ ...transportOptions(target, target.timeoutMs), name, reconnect: false });
+    const nc = await connectTransport({ ...transportOptions(target, target.timeoutMs), name, reconnect: false });
     await nc.close();
     return "answered";
   } catch (thrown) {
     if (thrown instanceof AuthorizationError) return "answered";
-    // If the server closes the socket without an error, `thrown` is `undefined`, which also counts as dropped.
     return thrown instanceof TimeoutError ? "silent" : "dropped";
   }
 }

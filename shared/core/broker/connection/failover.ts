@@ -10,7 +10,7 @@
  */
 import type { NatsConnection, Server } from "@nats-io/transport-node";
 import type { ConnectOptions } from "./connection.ts";
-import { dropSocket } from "./nats-adapter/protocol.ts";
+import { dropSocket, isAwaitingPeers } from "./nats-adapter/protocol.ts";
 import { isWebSocketAddress } from "./websocket-address.ts";
 
 /** How long a server that has failed is tried last. */
@@ -26,7 +26,6 @@ const MIN_CLUSTER_SIZE = 3;
  * those servers again is then quicker than waiting for the lost one.
  */
 const REPEATS = { attempts: 12, delayMs: 750 };
-export const MAX_UNANSWERED_PINGS = 2;
 
 type KnownCluster = {
   /** When each address (`host:port`) last failed, in monotonic milliseconds. */
@@ -116,7 +115,6 @@ export function createFailover(
       const onPing = (unanswered: number): void => {
         // One interval before nats.js gives up, because it then selects the next server at once.
         if (unanswered > 0) avoid(nc.getServer());
-        if (unanswered >= MAX_UNANSWERED_PINGS) dropSocket(nc);
       };
       const followStatus = async (): Promise<void> => {
         for await (const status of nc.status()) {
@@ -160,8 +158,9 @@ function createPeerCheck(nc: NatsConnection, cluster: KnownCluster, leave: () =>
  * A server that has lost its peers advertises only itself, with one address for each network interface. One that has
  * never had a peer advertises nothing, but so does every server of a cluster with `no_advertise`.
  */
-function isCutOff({ info }: NatsConnection, { advertised, listsAllPeers }: KnownCluster): boolean {
-  if (info?.cluster === undefined || !listsAllPeers) return false;
+function isCutOff(nc: NatsConnection, { advertised, listsAllPeers }: KnownCluster): boolean {
+  const { info } = nc;
+  if (info?.cluster === undefined || !listsAllPeers || isAwaitingPeers(nc)) return false;
   const addresses = info.connect_urls?.length ?? 0;
   if (addresses === 1) return true;
   return advertised.length > 0 && addresses * MIN_CLUSTER_SIZE <= advertised.length;

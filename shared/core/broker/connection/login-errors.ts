@@ -1,6 +1,7 @@
 /** Classifies connection and login failures. See `connect.ts` for which ones are final. */
 import {
   AuthorizationError,
+  ConnectionError,
   type NatsConnection,
   TimeoutError,
   UserAuthenticationExpiredError,
@@ -72,7 +73,7 @@ export async function explainConnectFailure(
   }
   const wrongPort = reachedConnect ? undefined : await explainSilence(thrown, options.servers);
   if (wrongPort !== undefined) return wrongPort;
-  const error = connectError(thrown, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS);
+  const error = connectError(thrown, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS, reachedConnect);
   if (error.code === ErrorCode.Unauthenticated || !reachedConnect) return error;
   return (await controlLineError(options, auth)) ?? error;
 }
@@ -90,15 +91,16 @@ async function explainSilence(
 /** The broker passes logins with an unknown key to the auth service, so either one can cause a login timeout. */
 const LOGIN_TIMEOUT_ADVICE = "the broker is unresponsive or is waiting for the auth service; check the logs of both";
 
-function connectError(thrown: unknown, timeoutMs: number): CotalError {
+function connectError(thrown: unknown, timeoutMs: number, reachedConnect: boolean): CotalError {
   const unavailable = (text: string): CotalError =>
     new CotalError(ErrorCode.Unavailable, `connect: ${text}`, {
       outcome: Outcome.NotExecuted,
       next: "check that the broker is running at this address, and check its log",
       cause: thrown,
     });
-  // A socket that closes during login may reject with `undefined`, or leave nats.js waiting.
-  if (thrown === undefined) return unavailable("the broker closed the connection");
+  // A refused connection is a `ConnectionError` too, but has the socket's error as its cause.
+  const wasDropped = reachedConnect && thrown instanceof ConnectionError && thrown.cause === undefined;
+  if (wasDropped || thrown === undefined) return unavailable("the broker closed the connection");
   if (thrown instanceof TimeoutError)
     return loginTimeoutError(`connect: login timed out after ${timeoutMs} ms`, LOGIN_TIMEOUT_ADVICE);
   const error = fromNats(thrown, "connect");

@@ -29,7 +29,7 @@ import {
   validateConnection,
 } from "./login-errors.ts";
 import { createLoginPacing } from "./login-pacing.ts";
-import { holdReconnects, rejectPendingFlushes } from "./nats-adapter/protocol.ts";
+import { holdReconnects, rejectPendingFlushes, reportFailedLogins } from "./nats-adapter/protocol.ts";
 import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
 import type { CredentialFailure } from "./credential-provider.ts";
 
@@ -65,6 +65,7 @@ export function monitorConnection(
       retryQuickly,
       closed: closing.signal,
     });
+  reportFailedLogins(nc);
   if (pacing !== undefined) holdReconnects(nc, pacing.untilAllowed);
   const waiting = new Set<() => void>();
   const emit = (status: ConnectionStatus): void => options.onStatus?.(status);
@@ -133,7 +134,7 @@ export function monitorConnection(
         emit({ type: "retrying", failures: backoff.failures(), waitMs: backoff.waitMs() });
         break;
       case "disconnect":
-        // nats.js repeats this event for every failed attempt that opened a socket.
+        // `reportFailedLogins` repeats this event for every failed attempt that sent a login.
         if (!isUp) return handleFailedAttempt();
         isUp = false;
         backoff.down();

@@ -15,8 +15,7 @@ export function tlsOptions({ servers, tls }: Target): { readonly tls?: TlsOption
 }
 
 /**
- * For a server given by its IP address, nats.js passes Node no host, so Node compares the certificate with "localhost".
- * This function compares the certificate with the IP address, and accepts "localhost" only on the loopback interface.
+ * Accepts a certificate for "localhost" on the loopback interface, even if the server was given by its IP address.
  * Node passes the options of `tls.connect` as `this`.
  */
 export function checkDialedAddress(
@@ -25,8 +24,9 @@ export function checkDialedAddress(
   certificate: PeerCertificate,
 ): Error | undefined {
   const address = this?.socket?.remoteAddress;
-  const error = checkServerIdentity(host, certificate);
-  if (host !== "localhost" || address === undefined) return error;
+  if (address === undefined || (host !== "localhost" && host !== address))
+    return checkServerIdentity(host, certificate);
   const isLoopback = address === "::1" || address.startsWith("127.");
-  return isLoopback && error === undefined ? undefined : checkServerIdentity(address, certificate);
+  if (isLoopback && checkServerIdentity("localhost", certificate) === undefined) return undefined;
+  return checkServerIdentity(address, certificate);
 }

@@ -1,17 +1,18 @@
 /**
  * Chooses between TCP and WebSocket for a nats.js connection.
  *
- * The `wsconnect` of nats.js is not used. It selects the transport for the whole process, so a TCP connection beside it
- * would reconnect over the wrong one. It also needs Node 22, and accepts no certificate authority. Instead, the TCP
- * transport gets a WebSocket in place of its socket.
+ * The `wsconnect` of nats.js is not used. Its transport sends the whole `ArrayBuffer` behind a frame, which here is Node's
+ * buffer pool. And it cannot be closed while it waits for a socket, which `websocket.ts` returns only after the broker's
+ * greeting, to explain a wrong address. Instead, the TCP transport gets a WebSocket in place of its socket.
  */
-import type { TlsOptions } from "@nats-io/transport-node";
-import { type TransportOptions, enableOpenStream } from "./nats-adapter/open-stream.ts";
+import { type ConnectionOptions, type NatsConnection, type TlsOptions, connect } from "@nats-io/transport-node";
+import { type OpenStream, connectOverStreams } from "./nats-adapter/open-stream.ts";
 import { tlsOptions } from "./tls.ts";
 import { isWebSocketAddress, parseWebSocketAddresses } from "./websocket-address.ts";
 import { openWebSocket } from "./websocket.ts";
 
 type Target = { readonly servers: readonly string[]; readonly tls?: TlsOptions };
+type TransportOptions = ConnectionOptions & { readonly openStream?: OpenStream };
 
 /** The WebSocket handshake must time out before nats.js does, whose error would blame the login. */
 const HANDSHAKE_SHARE = 0.9;
@@ -22,7 +23,6 @@ export function transportOptions(target: Target, timeoutMs: number): TransportOp
     return { servers: [...target.servers], timeout: timeoutMs, ...tlsOptions(target) };
   }
   const urls = parseWebSocketAddresses(target.servers, target.tls);
-  enableOpenStream();
   return {
     servers: [...urls.keys()],
     timeout: timeoutMs,
@@ -36,3 +36,7 @@ export function transportOptions(target: Target, timeoutMs: number): TransportOp
     },
   };
 }
+
+/** Connects with nats.js. The options must include those from `transportOptions`. */
+export const connectTransport = ({ openStream, ...options }: TransportOptions): Promise<NatsConnection> =>
+  openStream === undefined ? connect(options) : connectOverStreams(options, openStream);

@@ -3,6 +3,8 @@ import type { ConnectionOptions, TlsOptions, WsConnectionOptions } from "@nats-i
 import { parseWebSocketAddresses } from "../../../core/broker/connection/websocket-address.ts";
 import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 
+export { wsconnect as connectTransport } from "@nats-io/nats-core";
+
 type Target = { readonly servers: readonly string[]; readonly tls?: TlsOptions };
 
 export function transportOptions({ servers, tls }: Target, timeoutMs: number): ConnectionOptions & WsConnectionOptions {
@@ -11,7 +13,7 @@ export function transportOptions({ servers, tls }: Target, timeoutMs: number): C
     timeout: timeoutMs,
     // The addresses that brokers advertise are behind the proxy.
     ignoreClusterUpdates: true,
-    wsFactory: async (url) => ({ socket: withDestroy(openSocket(url)), encrypted: url.startsWith("wss:") }),
+    wsFactory: async (url) => ({ socket: openSocket(url), encrypted: url.startsWith("wss:") }),
   };
 }
 
@@ -22,13 +24,4 @@ function openSocket(url: string): WebSocket {
     const next = "on a page that is served over HTTPS, use a wss:// address";
     throw notExecuted(ErrorCode.FailedPrecondition, `the browser forbids a WebSocket to ${url}`, next);
   }
-}
-
-/** `failover.ts` destroys the socket of a silent broker. `close` alone would wait for that broker's answer. */
-function withDestroy(socket: WebSocket): WebSocket {
-  const destroy = (): void => {
-    socket.close();
-    socket.dispatchEvent(Object.assign(new Event("close"), { wasClean: true }));
-  };
-  return Object.assign(socket, { destroy });
 }

@@ -1,11 +1,11 @@
 /**
  * One socket to the broker, while a handover operates it instead of nats.js.
  *
- * It repeats what `ProtocolHandler` does in `dial`, `processInfo` and `processError`, and works with both `NodeTransport`
+ * It repeats what `ProtocolHandler` does in `dial`, `sendConnect` and `processError`, and works with both `NodeTransport`
  * and the browser's `WsTransport`. Compare it with those after an upgrade of nats.js.
  */
 import {
-  type Authenticator,
+  type Auth,
   Connect,
   Kind,
   type NatsConnection,
@@ -14,13 +14,24 @@ import {
   PermissionViolationError,
   ProtocolHandler,
   type ServerInfo,
+  deferred as natsDeferred,
 } from "@nats-io/transport-node";
 import { deferred } from "../../../async/deferred.ts";
 import { ErrorCode, notExecuted } from "../../../contract/errors.ts";
 import { emitWarning } from "../../../process-warning.ts";
-import { type SocketTransport, protocolOf, transportOf, writeBuffered } from "./protocol.ts";
+import {
+  type SocketTransport,
+  destroyTransport,
+  protocolOf,
+  reconnectWhen,
+  transportOf,
+  writeBuffered,
+} from "./protocol.ts";
 
-/** The parsers of the sockets that were opened here. nats.js has the parser of a socket that it opened. */
+/** Unlike an authenticator of nats.js, it cannot be asynchronous. */
+export type Authenticate = (nonce?: string) => Auth;
+
+/** The parsers of the sockets that are read here. nats.js reads a socket that it has opened, until `borrow`. */
 const parsers = new WeakMap<SocketTransport, Parser>();
 
 const textOf = ({ data }: ParserEvent): string => new TextDecoder().decode(data);
@@ -58,17 +69,18 @@ export class BrokerSocket {
 
   /** Creates an unconnected socket of the kind that `nc` uses. */
   static create(nc: NatsConnection): BrokerSocket {
-    const transport = new (transportOf(nc).constructor as new () => SocketTransport)();
-    const parser = new Parser(protocolOf(nc));
-    parsers.set(transport, parser);
-    return new BrokerSocket(transport, parser);
+    const transport = protocolOf(nc).transportFactory.factory?.() as SocketTransport;
+    return new BrokerSocket(transport, new Parser(protocolOf(nc)));
   }
 
   /** Takes the socket of `nc`. Until `attach`, nats.js receives nothing, and what it writes is held back. */
   static borrow(nc: NatsConnection): BrokerSocket {
     const [protocol, transport] = [protocolOf(nc), transportOf(nc)];
     writeBuffered(nc);
-    const socket = new BrokerSocket(transport, parsers.get(transport) ?? protocol.parser);
+    const parser = parsers.get(transport);
+    if (parser === undefined) void reconnectWhen(nc, transport.closed());
+    const socket = new BrokerSocket(transport, parser ?? protocol.parser);
+    if (parser === undefined) socket.#takeOverReading();
     for (const _ of protocol.pongs) socket.#onPongs.push((pong) => socket.received.push(pong));
     transport.send = (frame) => void socket.#unsent.push(frame);
     // A program may publish and then close without a flush.
@@ -80,14 +92,14 @@ export class BrokerSocket {
   }
 
   /** Connects to the server that `nc` is using, and returns its greeting. */
-  async logIn(nc: NatsConnection, authenticator: Authenticator): Promise<ServerInfo> {
+  async logIn(nc: NatsConnection, authenticate: Authenticate): Promise<ServerInfo> {
     const { server, options } = protocolOf(nc);
     const address = transportOf(nc).socket?.remoteAddress;
     const resolved = server.resolves?.find(({ hostname }) => hostname === address);
     await this.#unlessClosed(this.transport.connect(resolved ?? server, options));
-    void this.#read().catch((error: unknown) => this.#abandon(error));
+    void this.#read();
     const info = JSON.parse(textOf(await this.#unlessClosed(this.#greeting.promise))) as ServerInfo;
-    const login = new Connect(this.transport, { ...options, authenticator }, info.nonce);
+    const login = new Connect(this.transport, options, authenticate(info.nonce));
     if (info.headers === true) {
       login.headers = true;
       login.no_responders = true;
@@ -122,7 +134,7 @@ export class BrokerSocket {
   }
 
   destroy(): void {
-    this.transport.socket?.destroy();
+    destroyTransport(this.transport);
   }
 
   /** Also cancels a login. Do not use it after `attach`, because nats.js would not notice. */
@@ -131,11 +143,25 @@ export class BrokerSocket {
     this.#closed.resolve();
   }
 
-  async #read(): Promise<void> {
-    for await (const bytes of this.transport) this.#parser.parse(bytes);
+  /**
+   * nats.js stops reading a socket that has been replaced, but one that stays open for replies must answer the broker's
+   * pings. A new `signal` leaves the reader of nats.js waiting for the old one, which nothing resolves any more.
+   */
+  #takeOverReading(): void {
+    this.transport.signal = natsDeferred<void>();
+    void this.#read();
   }
 
-  /** After a subscription's callback or the parser has thrown, the position in the byte stream is lost. */
+  async #read(): Promise<void> {
+    parsers.set(this.transport, this.#parser);
+    try {
+      for await (const bytes of this.transport) this.#parser.parse(bytes);
+    } catch (error) {
+      this.#abandon(error);
+    }
+  }
+
+  /** After the parser has thrown, the position in the byte stream is lost. */
   #abandon(error: unknown): void {
     // The parser's message quotes received bytes, which may be secret.
     const stack = error instanceof Error ? error.stack?.replace(error.message, "") : undefined;

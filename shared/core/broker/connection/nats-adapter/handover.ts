@@ -9,20 +9,14 @@
  *    has been disconnected cannot continue unnoticed, and a later search for its connections finds the new socket.
  * 4. After a failure, the connection either continues on the old socket, or reconnects as after any lost socket.
  */
-import {
-  type Authenticator,
-  Kind,
-  type NatsConnection,
-  type ParserEvent,
-  type SubscriptionImpl,
-} from "@nats-io/transport-node";
+import { Kind, type NatsConnection, type ParserEvent, type SubscriptionImpl } from "@nats-io/transport-node";
 import { pause, withTimeout } from "../../../async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../contract/errors.ts";
-import { BrokerSocket } from "./broker-socket.ts";
+import { type Authenticate, BrokerSocket } from "./broker-socket.ts";
 import { protocolOf, transportOf } from "./protocol.ts";
 
 export type HandoverOptions = {
-  readonly authenticator: Authenticator;
+  readonly authenticator: Authenticate;
   /** For the login, and for each later answer on the new socket. */
   readonly timeoutMs: number;
   /** Aborts when the connection closes. */
@@ -103,7 +97,7 @@ async function replaceSocket(
   protocolOf(nc).dispatchStatus({ type: "update" });
 }
 
-/** Closes early if the connection is `lost`, because nats.js would mix this socket's bytes with those of its next one. */
+/** Closes early if the connection is `lost`, so that no socket outlasts a disconnect. */
 async function closeAfterReplies(
   socket: BrokerSocket,
   lost: Promise<unknown>,

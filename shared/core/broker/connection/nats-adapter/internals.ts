@@ -8,16 +8,20 @@ import { MsgImpl, MsgHdrsImpl, type NatsConnection, ProtocolHandler } from "@nat
 import { type CotalError, ErrorCode, notExecuted } from "../../../contract/errors.ts";
 
 /** The version of `@nats-io/nats-core` and `@nats-io/transport-node` whose source this folder was checked against. */
-export const CHECKED_NATS_VERSION = "3.4.0";
+export const CHECKED_NATS_VERSION = "3.5.0";
 
 /** Each path starts at a property of `samplesOf`. */
 const INTERNALS = [
   "nc.options.inboxPrefix",
   "nc.protocol._doDial",
   "nc.protocol.connected",
+  "nc.protocol.dial",
+  "nc.protocol.disconnected",
   "nc.protocol.dispatchStatus",
   "nc.protocol.flushPending",
   "nc.protocol.heartbeats.interval",
+  "nc.protocol.infoReceived",
+  "nc.protocol.lastError",
   "nc.protocol.options.maxReconnectAttempts",
   "nc.protocol.outbound.buffers",
   "nc.protocol.outbound.drain",
@@ -38,9 +42,13 @@ const INTERNALS = [
   "nc.protocol.transport.closedNotification",
   "nc.protocol.transport.connect",
   "nc.protocol.transport.discard",
+  "nc.protocol.transport.disconnect",
   "nc.protocol.transport.isClosed",
   "nc.protocol.transport.send",
+  "nc.protocol.transport.signal",
   "nc.protocol.transport.socket",
+  "nc.protocol.transport.stale",
+  "nc.protocol.transportFactory.factory",
   "headers.encode",
   "headers.headers",
   "message._rdata",

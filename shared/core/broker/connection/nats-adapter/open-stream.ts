@@ -3,34 +3,34 @@
  * fails if an upgrade changes the methods that this replaces.
  */
 import type { Duplex } from "node:stream";
-import type { ConnectionOptions } from "@nats-io/transport-node";
-import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
+import {
+  type ConnectionOptions,
+  type NatsConnection,
+  type Transport,
+  connect,
+  getTransportFactory,
+} from "@nats-io/transport-node";
 import { missingInternals } from "./internals.ts";
+import type { SocketTransport } from "./protocol.ts";
 
-type Server = { readonly src: string };
-export type TransportOptions = ConnectionOptions & { readonly openStream?: (server: Server) => Promise<Duplex> };
-type Transport = {
-  readonly socket: unknown;
-  connect: (server: Server, options: TransportOptions) => Promise<void>;
-};
+export type OpenStream = (server: { readonly src: string }) => Promise<Duplex>;
 
-const REPLACED_METHODS = ["connect", "dial", "startTLS"];
+const REPLACED_METHODS = ["dial", "startTLS"];
 
-let isEnabled = false;
+/** Like `connect` of nats.js, but this connection gets each of its sockets from `openStream`. */
+export function connectOverStreams(options: ConnectionOptions, openStream: OpenStream): Promise<NatsConnection> {
+  const connecting = connect(options);
+  // Each call of `connect` makes a factory for its own connection, which first uses it after an `await`.
+  const transports = getTransportFactory();
+  const { factory: createTcpTransport } = transports;
+  transports.factory = () => withStream(createTcpTransport?.(), openStream);
+  return connecting;
+}
 
-/** Makes nats.js honour the option `openStream`. Connections without that option are not affected. */
-export function enableOpenStream(): void {
-  if (isEnabled) return;
-  const missing = REPLACED_METHODS.filter((name) => !(name in NodeTransport.prototype));
+function withStream(transport: Transport | undefined, openStream: OpenStream): Transport {
+  const missing = REPLACED_METHODS.filter((name) => !(name in Object(transport)));
   if (missing.length > 0) throw missingInternals(missing.map((name) => `NodeTransport.${name}`));
-  isEnabled = true;
-  const prototype = NodeTransport.prototype as unknown as Transport;
-  const { connect } = prototype;
-  prototype.connect = function (this: Transport, server, options) {
-    if (options.openStream !== undefined) {
-      // A listener with its own certificate asks for TLS in its greeting, although the WebSocket already has it.
-      Object.assign(this, { dial: options.openStream, startTLS: async () => this.socket });
-    }
-    return connect.call(this, server, options);
-  };
+  const tcp = transport as SocketTransport;
+  // A listener with its own certificate asks for TLS in its greeting, although the WebSocket already has it.
+  return Object.assign(tcp, { dial: openStream, startTLS: async () => tcp.socket });
 }

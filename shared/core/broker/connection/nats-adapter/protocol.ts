@@ -3,7 +3,9 @@ import type { Msg, NatsConnection, NatsConnectionImpl, ProtocolHandler, Transpor
 
 /** What the TCP and WebSocket transports of nats.js have in common, beyond their interface. */
 export type SocketTransport = Transport & {
-  readonly socket?: { readonly remoteAddress?: string; destroy: () => void };
+  readonly socket?: { readonly remoteAddress?: string };
+  /** The transport resolves it when bytes arrive. Its iterator waits for that. */
+  signal: Promise<void>;
   /** The transport resolves it when its socket closes, and nats.js then reconnects. */
   closedNotification: { resolve: (error?: Error) => void };
 };
@@ -15,6 +17,15 @@ export const transportOf = (nc: NatsConnection): SocketTransport => protocolOf(n
 export const inboxPrefixOf = (nc: NatsConnection): string | undefined =>
   (nc as Partial<NatsConnectionImpl>).options?.inboxPrefix;
 
+/**
+ * Whether `nc.info` is still a greeting that came before the TLS handshake, from which nats.js removes `connect_urls`.
+ * The broker repeats them in another INFO, with `connect_info`, just after the login.
+ */
+export function isAwaitingPeers(nc: NatsConnection): boolean {
+  const { info = {} } = nc;
+  return transportOf(nc).tlsUpgraded === true && !("connect_urls" in info) && !("connect_info" in info);
+}
+
 /** Calls `nextDelayMs` each time that nats.js schedules a ping. */
 export function setPingDelay(nc: NatsConnection, nextDelayMs: () => number): void {
   Object.defineProperty(protocolOf(nc).heartbeats, "interval", { get: nextDelayMs });
@@ -25,12 +36,40 @@ export function setReconnectAttempts(nc: NatsConnection, attempts: number): void
   protocolOf(nc).options.maxReconnectAttempts = attempts;
 }
 
+/** Closes a socket at once, without waiting for unsent bytes or for the broker's answer. */
+export function destroyTransport(transport: Transport): void {
+  transport.stale = true;
+  transport.disconnect();
+}
+
+/** Makes nats.js reconnect. Unlike `nc.reconnect`, it also works while the connection drains or logs in. */
+export const dropSocket = (nc: NatsConnection): void => destroyTransport(transportOf(nc));
+
 /**
- * Makes nats.js reconnect. Its own way first waits until everything that was written has been sent, which takes a
- * quarter of an hour if the server's machine is dead and the socket's buffer is full.
+ * Makes `nc` reconnect when `closed` resolves. nats.js does so only while it still has the transport that it opened.
+ * This repeats the end of `ProtocolHandler.prepare`.
  */
-export function dropSocket(nc: NatsConnection): void {
-  transportOf(nc).socket?.destroy();
+export async function reconnectWhen(nc: NatsConnection, closed: Promise<unknown>): Promise<void> {
+  await closed;
+  const protocol = protocolOf(nc);
+  // nats.js was waiting first, and has handled it.
+  if (!protocol.connected) return;
+  protocol.connected = false;
+  if (!nc.isClosed()) await protocol.disconnected(protocol.transport.closeError ?? protocol.lastError);
+}
+
+/**
+ * Emits a `disconnect` event when a reconnect attempt fails after it has sent its login. nats.js emits nothing until the
+ * next attempt begins, which is too late to delay or prevent that one.
+ */
+export function reportFailedLogins(nc: NatsConnection): void {
+  const protocol = protocolOf(nc);
+  const dial = protocol.dial.bind(protocol);
+  protocol.dial = (server) =>
+    dial(server).catch((error: unknown) => {
+      if (protocol.infoReceived) protocol.dispatchStatus({ type: "disconnect", server: protocol.server.listen });
+      throw error;
+    });
 }
 
 /**
