@@ -1,5 +1,4 @@
 /** Runs a release beside this checkout. It is extracted from Git history, so no keys or data are committed. */
-import { hash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,6 +9,7 @@ import { freePort } from "../support/broker/nats-server.ts";
 import { ensureDirectory } from "../support/harness/cached-directory.ts";
 import { printed } from "../support/harness/printed.ts";
 import { programFile } from "../support/programs/programs.ts";
+import { dependenciesOf, releaseCache } from "./released-dependencies.ts";
 
 export const FIRST_RELEASE = "fa777b2";
 /** Adds managed agents, workflow runs, actions and Serving. */
@@ -66,10 +66,10 @@ export function scratchDirectory() {
   return directory;
 }
 
-/** Copies a release, or some of its paths, into an empty directory. The copy uses this checkout's dependencies. */
+/** Copies a release, or some of its paths, into an empty directory, and links its dependencies. */
 export async function extractInto(root: string, commit: string, ...paths: string[]) {
   await execa({ cwd: CHECKOUT.root, buffer: false })`git archive ${commit} ${paths}`.pipe`tar -x -C ${root}`;
-  symlinkSync(join(CHECKOUT.root, "node_modules"), join(root, "node_modules"));
+  symlinkSync(await dependenciesOf(commit), join(root, "node_modules"));
 }
 
 /** Returns the root of a copy that is removed after the current test. */
@@ -106,12 +106,6 @@ async function fillCompileCache(root: string): Promise<void> {
     });
 }
 
-/** A bundle contains this checkout's dependencies, so the lockfile is part of the key. */
-function cachedBundleOf(commit: string): string {
-  const dependencies = hash("sha256", readFileSync(join(CHECKOUT.root, "package-lock.json"))).slice(0, 12);
-  return join(CHECKOUT.root, "node_modules", ".cache", "cotal-releases", `${commit}-${dependencies}`);
-}
-
 /** Extracts a release, and bundles its programs if it has a build script. `edit` can change its source first. */
 export async function installRelease(commit: string, edit?: (root: string) => void): Promise<Version> {
   const root = await extractRelease(commit);
@@ -124,7 +118,7 @@ export async function installRelease(commit: string, edit?: (root: string) => vo
   const dist = join(root, "dist");
   const bundle = () => execa(process.execPath, [build, "--js-only"]);
   if (edit === undefined) {
-    const cached = cachedBundleOf(commit);
+    const cached = releaseCache(commit);
     await ensureDirectory(cached, async (staged) => {
       await bundle();
       cpSync(dist, staged, { recursive: true });

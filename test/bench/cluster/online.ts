@@ -19,6 +19,7 @@ import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { sized, timed } from "../support/rounds.ts";
 import type { CrowdCounts, CrowdJob } from "./crowd-process.ts";
 import { CORE_DAEMONS, cpuPercent, startDeployment } from "./deployment.ts";
+import { dependenciesOf } from "../../upgrade/released-dependencies.ts";
 
 const CHECKOUT = join(import.meta.dirname, "../../..");
 const RELEASE = "d07077f6";
@@ -54,7 +55,7 @@ export async function clusterIdle(report: Report): Promise<void> {
   const ours = await idleCpu(CHECKOUT);
   const root = mkdtempSync(join(tmpdir(), "release-"));
   await execa({ cwd: CHECKOUT, buffer: false })`git archive ${RELEASE}`.pipe`tar -x -C ${root}`;
-  symlinkSync(join(CHECKOUT, "node_modules"), join(root, "node_modules"));
+  symlinkSync(await dependenciesOf(RELEASE), join(root, "node_modules"));
   await execa(process.execPath, [join(root, "scripts/build.ts"), "--js-only"]);
   const build = process.env[BUILD_DIRECTORY];
   process.env[BUILD_DIRECTORY] = join(root, "dist");

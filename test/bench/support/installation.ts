@@ -11,6 +11,7 @@ import {
   projectAt,
 } from "../../support/programs/installed-package.ts";
 import { BUILD_DIRECTORY, INSTALLED, isInstalled } from "../../support/programs/programs.ts";
+import { dependenciesOf } from "../../upgrade/released-dependencies.ts";
 
 const TUNING = ["GOGC", "GOMEMLIMIT", "GOMAXPROCS", "NODE_OPTIONS", "NODE_COMPILE_CACHE", "NODE_ENV", TIMINGS_VARIABLE];
 /** The type that `statfs` returns for a file system in memory. */
@@ -32,12 +33,12 @@ const packageRoot = join(projectDirectory, "node_modules", "cotal");
 /** The file that the command `cotal` runs. */
 export const INSTALLED_CLI = join(packageRoot, "cli", "bin.js");
 
-/** It is built with this checkout's dependencies. */
+/** It is built with this checkout's dependencies, except for nats.js. */
 async function packCommit(commit: string): Promise<string> {
   const source = projectAt(join(directory, "source"));
   mkdirSync(source.directory);
   await execa({ cwd: ROOT, buffer: false })`git archive ${commit}`.pipe`tar -x -C ${source.directory}`;
-  symlinkSync(join(ROOT, "node_modules"), join(source.directory, "node_modules"));
+  symlinkSync(await dependenciesOf(commit), join(source.directory, "node_modules"));
   return join(source.directory, (await source.run("npm", "pack")).split("\n").at(-1) ?? "");
 }
 

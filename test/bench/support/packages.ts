@@ -3,6 +3,7 @@ import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
+import { dependenciesOf } from "../../upgrade/released-dependencies.ts";
 
 export const BASELINE = process.env["BENCH_BASELINE"] ?? "3b646858";
 type Option = "--js-only" | "--console";
@@ -10,8 +11,8 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 
 /**
  * Returns each package's `cotal` program, to be run with Node. `bare` is the release, which needs the Git history. Both
- * use this checkout's dependencies. With `--js-only` they are built much faster, but lack the console and the SDK.
- * `--console` then adds the console.
+ * use this checkout's dependencies, except for nats.js. With `--js-only` they are built much faster, but lack the
+ * console and the SDK. `--console` then adds the console.
  */
 export async function buildPackages(cleanup: AsyncDisposableStack, ...options: Option[]) {
   return {
@@ -25,10 +26,11 @@ export async function buildPackage(cleanup: AsyncDisposableStack, commit: string
   const buildArgs = options.filter((option) => option !== "--console");
   const scratch = mkdtempSync(join(tmpdir(), "cotal-packages-"));
   cleanup.defer(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }));
+  const modules = commit === undefined ? join(ROOT, "node_modules") : await dependenciesOf(commit);
   const withDependencies = (name: string): string => {
     const directory = join(scratch, name);
     mkdirSync(directory);
-    symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
+    symlinkSync(modules, join(directory, "node_modules"));
     return directory;
   };
   const build = async (source: string, name: string): Promise<string> => {
