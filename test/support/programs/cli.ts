@@ -4,6 +4,7 @@
  * `stopAllProcesses` stops every process started here, and `processesUsing` finds leaked ones.
  */
 import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Subprocess, execa } from "execa";
 import { expect } from "vitest";
@@ -14,6 +15,8 @@ import { programFile } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
 import { WORKTREE_ROOT } from "../changes/repository.ts";
 import { WAIT_LIMIT_MS } from "../until.ts";
+
+const BIN = join(import.meta.dirname, "..", "..", "..", "cli", "bin.js");
 
 export type Item = { readonly kind: string; readonly [field: string]: unknown };
 
@@ -38,6 +41,8 @@ export type Running = {
 };
 
 export type CliOptions = {
+  /** Runs the source with this Node, instead of the build. */
+  readonly node?: string;
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   /** Its own process group, as a terminal's foreground job has. */
@@ -49,7 +54,8 @@ const running = new Set<Subprocess>();
 
 /** Starts `cotal` with these arguments. */
 export function startCli(args: readonly string[], options: CliOptions = {}): Running {
-  const child = execa(process.execPath, [programFile("cli/main"), ...args], {
+  const program = options.node === undefined ? programFile("cli/main") : BIN;
+  const child = execa(options.node ?? process.execPath, [program, ...args], {
     ...(options.input === undefined ? { stdin: "ignore" } : { input: options.input }),
     detached: options.group === true,
     cwd: options.cwd ?? process.cwd(),
