@@ -16,7 +16,6 @@ import {
   type ServerInfo,
   deferred as natsDeferred,
 } from "@nats-io/transport-node";
-import { deferred } from "../../../async/deferred.ts";
 import { ErrorCode, notExecuted } from "../../../contract/errors.ts";
 import { emitWarning } from "../../../process-warning.ts";
 import {
@@ -47,8 +46,8 @@ export class BrokerSocket {
   readonly #write: (frame: Uint8Array) => void;
   /** For each unanswered ping, in order: what to do with its pong. */
   readonly #onPongs: ((pong: ParserEvent) => void)[] = [];
-  readonly #greeting = deferred<ParserEvent>();
-  readonly #closed = deferred<void>();
+  readonly #greeting = Promise.withResolvers<ParserEvent>();
+  readonly #closed = Promise.withResolvers<void>();
   /** A browser's transport can report its close while its `isClosed` is still false. */
   #hasReportedClose = false;
   /** What nats.js has written since `borrow`. */
