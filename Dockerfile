@@ -68,7 +68,7 @@ RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh sh /
 
 FROM $MANAGER_BASE_IMAGE AS manager
 USER root
-# Agents and their worktrees need Git. They run under the ids of services/manager/host/user-ids.ts.
+# Agents and their worktrees need Git. They run under the ids of services/manager/user-ids.ts.
 # Node needs libatomic, which another base image may lack.
 RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh \
     sh /mnt/install.sh ca-certificates git git-lfs libatomic1 nftables && \

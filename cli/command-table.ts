@@ -1,15 +1,7 @@
 /** Lists the top-level commands. A command's module is loaded only when it runs, which keeps start-up fast. */
 import { Argument, type Command } from "commander";
-
-type Register = (program: Command) => void;
-
-type CommandEntry = {
-  readonly name: string;
-  /** The line shown by `cotal help --all`. */
-  readonly summary: string;
-  /** Imports the function that adds the command to the program. */
-  readonly load: () => Promise<Register>;
-};
+import "./application.ts";
+import { type CommandEntry, type Register, application } from "./extension.ts";
 
 /** The module of a command such as `up` must export `registerUp`. */
 function command<Name extends string>(
@@ -18,7 +10,14 @@ function command<Name extends string>(
   importModule: () => Promise<Record<`register${Capitalize<NoInfer<Name>>}`, Register>>,
 ): CommandEntry {
   const exported = `register${name.charAt(0).toUpperCase()}${name.slice(1)}` as `register${Capitalize<Name>}`;
-  return { name, summary, load: async () => (await importModule())[exported] };
+  const load = async (): Promise<Register> => {
+    const [module, extend] = await Promise.all([importModule(), application?.subcommands[name]?.()]);
+    return (program) => {
+      module[exported](program);
+      for (const added of program.commands) if (added.name() === name) extend?.(added);
+    };
+  };
+  return { name, summary, load };
 }
 
 /** The commands that `cotal --help` lists. */
@@ -45,8 +44,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("environment", "Run an agent in a Docker container", () => import("./agents/commands/environment.ts")),
   ],
   "Have agents work on your code": [
-    command("do", "Have agents code, test, review and land a task", () => import("./changes/commands/do.ts")),
-    command("review", "Test and review a branch or a pull request", () => import("./changes/commands/review.ts")),
+    ...(application?.commands ?? []),
     command("console", "Start, watch and review tasks in a browser", () => import("./console/commands/console.ts")),
   ],
   "Decide on approvals": [

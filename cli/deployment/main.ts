@@ -8,9 +8,6 @@ import { saveBackup } from "./backup/save.ts";
 import { Checkout } from "./checkout.ts";
 import { EnvFile } from "./env-file.ts";
 import { renameSettings } from "./migrations/setting-names.ts";
-import { configure } from "./setup/configure.ts";
-import { connect } from "./setup/connect.ts";
-import { terminalQuestions } from "./setup/questions.ts";
 import {
   assertLost,
   beginGrowth,
@@ -24,6 +21,7 @@ import { runReleaseStep } from "./release/steps.ts";
 import { scale } from "./change/scale.ts";
 import { writePlan } from "./change/units.ts";
 import { baseFiles, finishGrowth, generate, stageGrowth } from "./generate/generate.ts";
+import { ADDED_STEPS } from "./application.ts";
 
 /** Where deploy/common.sh mounts them. */
 const [CHECKOUT, BACKUP] = ["/checkout", "/backup"];
@@ -39,11 +37,9 @@ function enableProfiles(checkout: Checkout, profiles: readonly string[], out: Ou
 async function runStep([step, ...args]: readonly string[], out: Output): Promise<void> {
   const checkout = new Checkout(CHECKOUT, process.env["HOST_CHECKOUT"]);
   const restoreOptions = { keepsTokens: args.includes("--keep-caller-tokens") };
+  const added = ADDED_STEPS?.get(step ?? "");
+  if (added !== undefined) return added(checkout, args, out);
   switch (step) {
-    case "configure":
-      return configure({ checkout, out, questions: terminalQuestions() }, args);
-    case "connect":
-      return connect(checkout, out);
     case "save":
       return saveBackup(checkout, BACKUP, out);
     case "unpack":

@@ -12,11 +12,11 @@ import { EventEmitter } from "node:events";
 import { LRUCache } from "lru-cache";
 import type { OperatorReport } from "../../cli/console/messages.ts";
 import { authorOfIdToken } from "../../shared/local/sign-in/sign-in.ts";
-import type { Author } from "../../shared/changes/contract/forge.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
 import type { Attachment } from "../../shared/sdk/agents/index.ts";
 import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/sdk/index.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { Author } from "../../shared/workflows/contract/forge-events.ts";
 import type { ConsoleSettings } from "./config.ts";
 import { createConnectQueue } from "./connect-queue.ts";
 

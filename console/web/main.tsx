@@ -1,5 +1,6 @@
 /** Starts the web console: redeems the one-time sign-in link in the URL, if any, then shows the app or sign-in page. */
 import { type VNode, render } from "preact";
+import "./application.ts";
 import { type Failure, isSignedIn, post, redeemLink } from "./data/api.ts";
 import { useLive, useQuery } from "./data/live.ts";
 import { startRouter } from "./data/router.ts";

@@ -7,8 +7,8 @@
  * packets to that network get a mark in their IP header, and every manager refuses packets with this mark.
  */
 import { networkInterfaces } from "node:os";
-import { UNTRUSTED_NETWORKS } from "../../services/manager/changes/isolation/networks.ts";
-import { CLONE_IDS, TASK_UIDS, UNTRUSTED_CLONE_IDS } from "../../services/manager/host/user-ids.ts";
+import { UNTRUSTED_NETWORKS } from "../../services/manager/untrusted-networks.ts";
+import { CLONE_IDS, TASK_UIDS, UNTRUSTED_CLONE_IDS } from "../../services/manager/user-ids.ts";
 import { nonPublicNetworks } from "../../services/manager/sandbox/networks.ts";
 
 const PROMETHEUS_PORT = 9090;

@@ -1,6 +1,6 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { SHARED_FILES } from "../../shared/workflows/client/built-in.ts";
+import { SHARED_FILES } from "../../shared/changes/contract/do-workflow.ts";
 import { ROOT } from "./bundles.ts";
 
 /** Copies the built-in workflows and `others`. They ship as source, because the workflow host interprets them. */

@@ -12,7 +12,7 @@
  *    and for the general helpers in `shared/core/async`.
  */
 import { isBuiltin } from "node:module";
-import { BUILT_IN_IMPORT, SHARED_FILES } from "../../shared/workflows/client/built-in.ts";
+import { SHARED_FILES, DO_WORKFLOW } from "../../shared/changes/contract/do-workflow.ts";
 import { BUNDLED_PACKAGES, INSTALLED_PACKAGES } from "../client/packages.ts";
 import { type Import, importsOf, isProductSource, packageOf, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -36,7 +36,7 @@ const FEATURES = [
   "changes",
 ];
 /** These combine the features. */
-const COMBINING = ["profiles", "sdk", "mcp", "backup", "daemon", "local"];
+const COMBINING = ["application", "profiles", "sdk", "mcp", "backup", "daemon", "local"];
 const ORDER = [
   ...[...FEATURES, ...COMBINING].map((name) => `shared/${name}`),
   "services",
@@ -59,6 +59,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "shared/endpoints/server/answer.ts": "any request may present a capability handle",
   "shared/identity/contract/exchange.ts": "the token exchange also accepts the grant of an attach session",
   "shared/messaging/contract/delivery.ts": "the delivery service's released cluster also has the commands of requests",
+  "shared/workflows/client/read-workflow.ts": "a workflow can import the application's built-in workflow",
   "shared/actions/server/facts.ts": "a goal can be an item of a pool",
 };
 
@@ -87,7 +88,7 @@ const LANGUAGE_PACKAGES: Packages = {
 };
 
 /** What the built-in workflows may import besides each other. */
-const FOR_WORKFLOWS = new Set([BUILT_IN_IMPORT, ...SHARED_FILES]);
+const FOR_WORKFLOWS = new Set([DO_WORKFLOW.specifier, ...SHARED_FILES]);
 
 const folderOf = (file: string): string => /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
 const rankOf = (file: string): number => ORDER.indexOf(file.startsWith("services/") ? "services" : folderOf(file));

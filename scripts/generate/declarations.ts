@@ -58,6 +58,12 @@ function readModule(file: string): Module {
   for (const [statement, comment] of withComments(parseSource(file, text).program, text)) {
     const isExport = statement.type === "ExportNamedDeclaration";
     const target = resolveImport(file, String(child(statement, "source")?.["value"]));
+    if (statement.type === "ExportAllDeclaration" && target !== undefined) {
+      for (const name of moduleOf(target).exports) {
+        module.exports.add(name);
+        module.imports.set(name, { file: target, name });
+      }
+    }
     for (const specifier of children(statement, "specifiers")) {
       const name = nameOf(child(specifier, isExport ? "exported" : "local"));
       const original = nameOf(child(specifier, "imported") ?? child(specifier, "local"));

@@ -13,7 +13,7 @@ const ENTRY_POINTS = [
   ],
   ["cotal/runs", "shared/workflows/client/index.ts", "Start and control [workflow runs](../teams/workflows.md)."],
   ["cotal/serving", "shared/serving/index.ts", "Send and handle [signed commands over HTTP](../services/serving.md)."],
-  ["cotal/agents", "shared/sdk/agents/index.ts", "Spawn and control [managed agents](../teams/teams.md)."],
+  ["cotal/agents", "exports/source/agents.ts", "Spawn and control [managed agents](../teams/teams.md)."],
   ["cotal/signed-in", "shared/local/signed-in.ts", "Connect with the sign-in that the CLI has stored."],
 ] as const;
 

@@ -12,7 +12,7 @@ import type { Chat } from "./authority/chat/chat.ts";
 import { delegatedLogin } from "./delegation/admission.ts";
 import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
-import { admitEnvironmentLogin } from "./edge/environment-admission.ts";
+import { admitEnvironmentLogin } from "./managers/environment-admission.ts";
 import { watchFullStore } from "./edge/full-store.ts";
 import { admitService } from "./user-services/admission.ts";
 

@@ -17,7 +17,7 @@ import { sentinelUser } from "../../shared/identity/keys/sentinel.ts";
 import { createDevIssuer } from "./dev-issuer.ts";
 import { agentRoute } from "./edge/agent-route.ts";
 import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
-import { type ChatEvent, chatRoutes } from "./edge/chat-routes.ts";
+import { chatRoutes } from "./edge/chat-routes.ts";
 import type { ConnectLimits } from "./edge/connect-limits.ts";
 import { type ExchangeOptions, type ExchangeEvent, createExchange } from "./edge/exchange.ts";
 import {
@@ -59,6 +59,7 @@ import { authorityRoutes } from "./user-services/authority-route.ts";
 import type { ServiceRouteOptions } from "./user-services/forwarding.ts";
 import { hostRoute } from "./user-services/host-route.ts";
 import type { FullStore } from "./edge/full-store.ts";
+import type { ChatEvent } from "./telemetry/chat.ts";
 
 export type ListenerSettings = {
   readonly idp:

@@ -49,7 +49,7 @@ import { startDelegation } from "./delegation/commands.ts";
 import { sentinelSigner, sessionWriter } from "./delegation/dependencies.ts";
 import { startAuthorities } from "./managers/commands.ts";
 import type { AuthoritySample } from "./telemetry/authorities.ts";
-import { serviceAuthorityHandlers } from "./managed/services.ts";
+import { serviceAuthorityHandlers } from "./user-services/instance-authority.ts";
 import { readWorkLimits } from "../../shared/daemon/retention.ts";
 import { startPruning } from "./managed/prune.ts";
 import { createRetirer } from "./managed/retirer.ts";

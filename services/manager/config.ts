@@ -3,10 +3,8 @@ import { type SettingValues, setting } from "../../shared/daemon/process/config.
 import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { ORIGINS_VARIABLE, parseOrigins } from "../../shared/agents/programs/a2a-server.ts";
-import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
-import { UNTRUSTED_NETWORKS } from "./changes/isolation/networks.ts";
-import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
 import { DEFAULT_KEEP_FAILED_SECONDS, DEFAULT_STANDBY_SECONDS } from "./host/run-agents/limits.ts";
+import { ADDED_SETTINGS } from "./application.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
@@ -76,19 +74,6 @@ const SETTINGS = {
     doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 27999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
   }),
-  isolation: setting<"all" | "untrusted" | undefined>({
-    env: "COTAL_MANAGER_ISOLATION",
-    schema: oneOf(["all", "untrusted"]).optional(),
-    doc: "Which tasks get a clone that they cannot leave, if agents have their own users: `all`, which is the default, or only those with `untrusted` code. The others can then write the workspace, and each other's worktrees.",
-    example: "untrusted",
-  }),
-  untrustedNetworks: UNTRUSTED_NETWORKS,
-  acceptedGitSettings: setting<string | undefined>({
-    env: "COTAL_MANAGER_ACCEPTED_GIT_SETTINGS",
-    schema: line.optional(),
-    doc: "The digest that `cotal doctor` prints for a workspace's unexpected Git settings and hooks, or several with commas. It stops reporting them until they change.",
-    example: "3f1c9a7be02d4c5566a81f90",
-  }),
   execution: setting<"local" | "forward" | "none" | undefined>({
     env: "COTAL_MANAGER_EXECUTION",
     schema: oneOf(["local", "forward", "none"]).optional(),
@@ -123,27 +108,6 @@ const SETTINGS = {
     doc: "Seconds for which the agents of a failed run are kept, so that you can inspect them or fork the run.",
     example: "3600",
   }),
-  minFreeMib: setting({
-    env: "COTAL_MANAGER_MIN_FREE_MIB",
-    schema: wholeNumber(0, 100_000_000),
-    default: DEFAULT_MIN_FREE_MIB,
-    doc: "While a volume with the manager's data, workspace or worktrees has less free space than this, new tasks [wait](forge.md#waiting-for-a-token-or-disk-space).",
-    example: "4096",
-  }),
-  moveAfterSeconds: setting({
-    env: "COTAL_MANAGER_MOVE_AFTER_SECONDS",
-    schema: wholeNumber(0, 604_800),
-    default: 300,
-    doc: "How long another manager may give no answer before this one [moves its tasks](../operate/managers.md#when-a-manager-is-lost). With 0, this manager moves none by itself. Give all managers of a space the same value.",
-    example: "60",
-  }),
-  maxStoredMib: setting({
-    env: "COTAL_MANAGER_MAX_STORED_MIB",
-    schema: wholeNumber(0, 128),
-    default: 8,
-    doc: "The largest compressed size of a worktree's new commits that is copied to the store. A task with more continues, but cannot move to another manager.",
-    example: "32",
-  }),
   a2aOrigins: setting<string | undefined>({
     env: ORIGINS_VARIABLE,
     schema: line
@@ -159,7 +123,7 @@ const SETTINGS = {
     doc: "Whether to keep the machine from sleeping while agents work or tests run, with `caffeinate` or `systemd-inhibit`.",
     example: "false",
   }),
-  ...FORGE_SETTINGS,
+  ...ADDED_SETTINGS,
 };
 
 export type ManagerSettings = SettingValues<typeof SETTINGS> & {

@@ -1,6 +1,5 @@
 /** Errors that several parts of the manager throw or recognise. */
 import { AGENT_FAILURE, type AgentFailure } from "../../shared/agents/contract/manager-shapes.ts";
-import type { WorktreeRef } from "../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode, isUnreachable, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Failure } from "./runner/control/protocol.ts";
 import { isOverQuota } from "../../shared/daemon/retention.ts";
@@ -29,12 +28,6 @@ export const noAgentError = (name: string): CotalError =>
     next: "list agents with cotal ps",
   });
 
-export const noWorktreeError = ({ worktree, run }: WorktreeRef): CotalError =>
-  notExecuted(
-    ErrorCode.NotFound,
-    `no running manager has a worktree named ${worktree}${run === undefined ? "" : ` of run ${run}`}`,
-    "list them with cotal run worktree list",
-  );
 
 export const shuttingDownError = (): CotalError =>
   notExecuted(ErrorCode.Unavailable, "the manager is shutting down", "retry when it has restarted");

@@ -99,7 +99,6 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
     teamPersonas: settingsTemplate.teamPersonas && resolve(fill(settingsTemplate.teamPersonas)),
     worktreeRoot,
     variablesFile: settingsTemplate.variablesFile && fill(settingsTemplate.variablesFile),
-    repository: settingsTemplate.repository && fill(settingsTemplate.repository),
     data: resolve(fill(settingsTemplate.data)),
     exchange,
   };

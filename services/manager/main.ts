@@ -7,16 +7,18 @@ import { settingsFor } from "./join-space.ts";
 import { openSpace } from "./open-space.ts";
 import { retireAndExit } from "./retire.ts";
 import { managerTelemetry } from "./telemetry.ts";
+import { APPLICATION } from "./application.ts";
 
 void runSpaceDaemon("manager", managerConfig, (context) => {
   if (context.values.retire) return retireAndExit(context);
   const telemetry = managerTelemetry(context);
+  const application = APPLICATION?.(context.metrics);
   const tracing = exportTraces("manager", context);
   const directories = new Set<string>();
   const stopRunners = () => Promise.all([...directories].map(stopUnadoptedRunners));
   context.releasers.push("the agents", stopRunners, context.values.drainMs);
   return (scope) => {
     directories.add(settingsFor(scope.space, context.values).data);
-    return tracing.then(() => openSpace(scope, context.values, telemetry(scope.space), context.stopping));
+    return tracing.then(() => openSpace(scope, context.values, { telemetry: telemetry(scope.space), application: application?.(scope.space), shutdown: context.stopping }));
   };
 });

@@ -18,10 +18,6 @@ import { createLiveness } from "../../shared/daemon/liveness.ts";
 import { regrantAgent } from "../../shared/daemon/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
-import { removeExpiredGroups } from "./assignments/expiry.ts";
-import { AssignmentHosting } from "./assignments/hosting.ts";
-import { withUnservedRuns } from "./assignments/unserved.ts";
-import { managerWatch } from "./assignments/watch.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
 import { attachOperation } from "./attach/sessions.ts";
@@ -29,8 +25,7 @@ import type { ManagerSettings } from "./config.ts";
 import type { HostApi } from "./host-api.ts";
 import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
-import { hostContext } from "./host/context.ts";
-import { EXPIRY_MS, REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
+import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
 import { holdingSlots } from "./host/standby.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
@@ -47,23 +42,27 @@ import { retireStrandedAgents } from "./routing/remotes.ts";
 import type { Telemetry } from "./telemetry.ts";
 import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/command.ts";
 import { spaceVariables } from "./variables.ts";
+import { type SpaceApplication, openHost } from "./extension.ts";
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
-/**
- * `settingsTemplate` is shared by all spaces, and still has placeholders such as `{space}`. `shutdown` aborts when the
- * process starts to drain, whereas `scope.signal` aborts after the space has stopped, or when it alone is closed.
- */
+type Process = {
+  readonly telemetry: Telemetry;
+  readonly application: SpaceApplication | undefined;
+  /** Aborts when the process starts to drain. `scope.signal` aborts after the space has stopped, or when it alone is closed. */
+  readonly shutdown: AbortSignal;
+};
+
+/** `settingsTemplate` is shared by all spaces, and still has placeholders such as `{space}`. */
 export async function openSpace(
   scope: SpaceScope,
   settingsTemplate: ManagerSettings,
-  telemetry: Telemetry,
-  shutdown: AbortSignal,
+  ofProcess: Process,
 ): Promise<OpenedSpace> {
   const onDisconnect: (() => void)[] = [];
   const joined = await joinSpace(scope, settingsTemplate, () => onDisconnect.forEach((listener) => listener()));
   const { settings, runsAgents, instance, transport, services } = joined;
-  const routing: RoutingContext = {
+  const ownRouting: RoutingContext = {
     ...services,
     fleet: createFleet(services, () => local, transport),
     authorities: authorityClient(callOn(transport)),
@@ -71,25 +70,24 @@ export async function openSpace(
     variables: spaceVariables(settings),
     systemOwner: instance.me.principal.owner,
     workspace: runsAgents ? settings.workspace : undefined,
-    silentSince: new Map(),
-    unservedRuns: new Map(),
-    moveAfterMs: settings.moveAfterSeconds * 1000,
   };
+  const added = ofProcess.application?.route(ownRouting, settings);
+  const routing: RoutingContext = { ...ownRouting, runs: added?.runs };
   const sessions = sessionGrants(routing, callOn(transport), instance.me.uid);
   // This manager's own operations. `fleet` calls them directly, and reaches other managers by request.
   const operations = runsAgents
-    ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
+    ? startHosting(scope, joined, routing, sessions, ofProcess)
     : operationsWithoutExecution(services.executor.instanceId);
-  const local = withUnservedRuns(routing, operations);
+  const local: HostApi = added?.wrapOperations(operations) ?? operations;
   void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
-  void repeatMaintenance(routing, SAMPLE_MS, managerWatch(routing, telemetry));
-  void repeatMaintenance(routing, EXPIRY_MS, () => removeExpiredGroups(services.state.assignments));
+  added?.start();
   const buckets = bucketAccess(scope, instance);
   const forwards = settings.execution !== "none";
   if (forwards) void repeatMaintenance(routing, REPAIR_MS, () => removeIdleUploads(buckets));
   const ownReads = instanceReads(local, routing.workspace, (caller) => assertAdmin(routing, caller));
   const handlers = {
     ...managerHandlers(routing),
+    ...added?.handlers,
     ...attachHandlers(routing),
     ...transferHandlers(routing, buckets, callOn(transport)),
     ...remoteHandlers(routing, { ...services, sessions, pools: () => readPools(callOn(transport)) }),
@@ -124,22 +122,16 @@ function startHosting(
   { settings, services, transport }: JoinedSpace,
   routing: RoutingContext,
   sessions: SessionGrants,
-  { telemetry, shutdown }: { readonly telemetry: Telemetry; readonly shutdown: AbortSignal },
+  { telemetry, application, shutdown }: Process,
 ): HostApi {
-  const context = hostContext(settings, {
+  const { context, watchAgents, start } = openHost(application, settings, {
     ...services,
     telemetry,
     identities: { ...services.identities, enrol: (args) => enrolWithinQuota(routing, args) },
     despawnChildren: (parent) => despawnChildren(routing, parent),
   });
-  const agents = hostAgents(context);
-  const assignments = new AssignmentHosting({
-    ...context,
-    state: services.state,
-    agents,
-    maxStoredMib: settings.maxStoredMib,
-  });
-  void repeatMaintenance(context, SAMPLE_MS, () => assignments.followMoves());
+  const agents = hostAgents(context, watchAgents);
+  const added = start(agents, services.state);
   const { attach, closed } = attachOperation(
     (login) => scope.connectForTask("attach", login, login.reconnect),
     agents,
@@ -153,7 +145,6 @@ function startHosting(
     context.transcripts.removeIdle();
     context.uploads.removeIdle();
   });
-  void repeatMaintenance(context, SAMPLE_MS, async () => telemetry.sampleWaits(context.waits));
   void repeatMaintenance(context, SAMPLE_MS, () => {
     // A spawn can take the slots of failed runs, so they must not raise the alert about full managers.
     const ofFailedRuns = holdingSlots(agents.all()).filter(({ givesWay }) => givesWay);
@@ -164,5 +155,5 @@ function startHosting(
     telemetry.sampleQueue(agents.slots.waiters().length);
     return agents.settleLaunches();
   });
-  return { ...hostOperations(context, agents, assignments), attach };
+  return { ...hostOperations(context, agents, added), attach };
 }

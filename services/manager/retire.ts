@@ -12,11 +12,13 @@ import type { ManagerSettings } from "./config.ts";
 import type { AgentRecord } from "./host/agent-files.ts";
 import { Agent } from "./host/agent.ts";
 import { retireAndReleaseName } from "./host/claims.ts";
-import { type HostContext, hostContext } from "./host/context.ts";
+import type { HostContext } from "./host/context.ts";
 import { supervise } from "./host/supervisor.ts";
 import { joinSpace } from "./join-space.ts";
 import { NO_TELEMETRY } from "./telemetry.ts";
 import { withAddedSpaces } from "../../shared/identity/keys/added-spaces.ts";
+import { APPLICATION } from "./application.ts";
+import { openHost } from "./extension.ts";
 
 /**
  * `skipped-not-owned`: the agent belongs to another manager. `held`: the agent could not be retired, because its record
@@ -49,7 +51,7 @@ export function retireAndExit({ values, end }: Context<ManagerSettings>): (scope
 async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings): Promise<void> {
   const { settings, services } = await joinSpace(scope, settingsTemplate);
   // Children on other managers are not despawned here. Those managers remove them at their next identity check.
-  const context = hostContext(settings, {
+  const { context, tearDown } = openHost(APPLICATION?.(undefined)(scope.space), settings, {
     ...services,
     telemetry: NO_TELEMETRY,
     despawnChildren: async () => undefined,
@@ -69,7 +71,7 @@ async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings)
   ]);
   for (const result of results) scope.log.info("Retirement result", result);
   const held = results.filter(({ outcome }) => outcome === "held").map(({ agent }) => agent);
-  if (held.length === 0) return tearDownAll(context);
+  if (held.length === 0) return tearDown();
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `could not retire ${held.join(", ")}`,
@@ -77,15 +79,6 @@ async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings)
   );
 }
 
-/** No later process of this manager would do it. */
-async function tearDownAll({ worktrees }: HostContext): Promise<void> {
-  const { reservations, teardowns, spares } = worktrees.tools;
-  await Promise.all(reservations.all().map(({ path }) => teardowns.run(path)));
-  await spares.removeAll();
-  const [problem] = teardowns.problems();
-  if (problem !== undefined)
-    throw notExecuted(ErrorCode.FailedPrecondition, problem.message, "fix the cause in the log, and run this again");
-}
 
 async function retireRecord(context: HostContext, record: AgentRecord): Promise<Outcome> {
   const agent = new Agent(context, record);

@@ -15,7 +15,6 @@ import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 import { RunSpec, runRecordKey } from "../../shared/workflows/rows/records.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
-import { AssignmentStore } from "./assignments/store.ts";
 import { type RunState, readPhase, readRunState } from "./run-states.ts";
 
 export type SharedRow<T> = {
@@ -41,8 +40,8 @@ export type SharedState = {
   readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
   /** A row of the same kind that assigns a job or a worktree to a manager. */
   readonly placement: (goal: Omit<SpawnGoal, "args">) => SharedRow<LaunchRow>;
-  /** The managers and the stored work of runs. */
-  readonly assignments: AssignmentStore;
+  /** The bucket in which the application keeps its own rows. */
+  readonly records: Bucket;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   /** Whether a workflow run has ended and been cleaned up, or no longer exists. */
   readonly hasRunEnded: (runId: string) => Promise<boolean>;
@@ -102,7 +101,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
     placement: (goal) => row(LaunchRow, launchKey(goal)),
-    assignments: new AssignmentStore(records),
+    records,
     hasResult: async ({ caller: { principal, uid }, goalId }) => {
       const goal = { endpoint: EndpointName.Manager, ...principal, uid, goalId };
       if ((await readResult({ store, space }, goal)) !== undefined) return true;

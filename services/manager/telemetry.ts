@@ -2,9 +2,6 @@
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import { STUCK_REASONS, stuckReason } from "../../shared/agents/contract/stuck.ts";
-import type { RequestResult } from "../../shared/changes/forge/http.ts";
-import { WAIT_REASONS, type Waits } from "./changes/waits/waits.ts";
-import type { Step } from "./host-api.ts";
 import { FinalState } from "./host/agent-files.ts";
 import type { RunnerEvent } from "./runner/control/protocol.ts";
 
@@ -14,8 +11,6 @@ export type Telemetry = {
   /** Updates the gauges from this manager's current agents and how many more it may run. */
   readonly sample: (agents: readonly AgentInfo[], freeSlots: number) => void;
   readonly sampleQueue: (tasks: number) => void;
-  readonly sampleStranded: (tasks: number) => void;
-  readonly tookOver: (tasks: number) => void;
   readonly spawned: (milliseconds: number) => void;
   /** An attach session ended. */
   readonly detached: (reason: string) => void;
@@ -23,13 +18,6 @@ export type Telemetry = {
   readonly crashed: () => void;
   readonly happened: (event: AgentEvent, times?: number) => void;
   readonly ended: (state: FinalState) => void;
-  /** `rejected` means that a command did not succeed, or that a change failed its checks or did not land. */
-  readonly stepEnded: (step: Step["kind"], result: "ok" | "rejected" | "error") => void;
-  readonly tornDown: (result: "ok" | "failed") => void;
-  readonly forgeAnswered: (result: RequestResult) => void;
-  readonly repositoryChecked: (repository: string, isUsable: boolean) => void;
-  /** Updates the gauges of the disk, and of the steps that wait for an operator. */
-  readonly sampleWaits: (waits: Pick<Waits, "disk" | "count">) => void;
 };
 
 const ignore = (): void => undefined;
@@ -38,19 +26,12 @@ const ignore = (): void => undefined;
 export const NO_TELEMETRY: Telemetry = {
   sample: ignore,
   sampleQueue: ignore,
-  sampleStranded: ignore,
-  tookOver: ignore,
   spawned: ignore,
   detached: ignore,
   outputDropped: ignore,
   crashed: ignore,
   happened: ignore,
   ended: ignore,
-  stepEnded: ignore,
-  tornDown: ignore,
-  forgeAnswered: ignore,
-  repositoryChecked: ignore,
-  sampleWaits: ignore,
 };
 
 export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (space: string) => Telemetry {
@@ -73,16 +54,6 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   const queued = metrics.gauge({
     name: `${prefix}queued_tasks`,
     help: "Tasks, spawns of runs, and agents on standby that wait for this manager's slots. A task or a spawn is counted by every manager that could take it.",
-    labels: ["space"],
-  });
-  const stranded = metrics.gauge({
-    name: `${prefix}stranded_tasks`,
-    help: "Tasks whose manager does not answer, except on remote managers. Every manager counts those of the whole space.",
-    labels: ["space"],
-  });
-  const moved = metrics.counter({
-    name: `${prefix}moved_tasks_total`,
-    help: "Tasks that this manager has taken over from another.",
     labels: ["space"],
   });
   const crashes = metrics.counter({
@@ -133,42 +104,10 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     help: "Terminal output that slow viewers missed.",
     labels: ["space"],
   });
-  const steps = metrics.counter({
-    name: `${prefix}workspace_steps_total`,
-    help: "Ended `exec`, `diff`, `land` and forge steps. `rejected` is a command that did not succeed, or a change whose tests or hooks failed or that did not land.",
-    labels: ["space", "command", "result"],
-  });
-  const teardowns = metrics.counter({
-    name: `${prefix}worktree_teardowns_total`,
-    help: "Attempts to tear down a worktree: `ok` or `failed`. A failed one is retried.",
-    labels: ["space", "result"],
-  });
-  const forgeRequests = metrics.counter({
-    name: `${prefix}forge_requests_total`,
-    help: "Requests to the API of GitHub or Gitea: `ok`, `refused`, `rate-limited` or `unavailable`.",
-    labels: ["space", "result"],
-  });
-  const repository = metrics.gauge({
-    name: `${prefix}repository_usable`,
-    help: "1 if the manager could fetch from and push to `COTAL_MANAGER_REPOSITORY` at its last check.",
-    labels: ["space", "repository"],
-  });
-  const disk = metrics.gauge({
-    name: `${prefix}disk_ratio`,
-    help: "The used fraction of the manager's fullest volume, leaving out `COTAL_MANAGER_MIN_FREE_MIB`. At 1, new tasks wait.",
-    labels: ["space"],
-  });
-  const waiting = metrics.gauge({
-    name: `${prefix}waiting_steps`,
-    help: "Steps of workflow runs that wait for a valid `token`, for `disk` space, for the `forge` or for a package `registry`.",
-    labels: ["space", "reason"],
-  });
   return (space) => {
     // Prometheus sees no increase in a counter that first appears with the value 1.
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
     for (const counter of Object.values(events)) counter.inc({ space }, 0);
-    teardowns.inc({ space, result: "failed" }, 0);
-    moved.inc({ space }, 0);
     return {
       sample: (agents, freeSlots) => {
         slots.set({ space }, Math.max(0, freeSlots));
@@ -180,22 +119,12 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
         }
       },
       sampleQueue: (tasks) => queued.set({ space }, tasks),
-      sampleStranded: (tasks) => stranded.set({ space }, tasks),
-      tookOver: (tasks) => moved.inc({ space }, tasks),
       spawned: (milliseconds) => spawns.observe({ space }, milliseconds / 1000),
       detached: (reason) => detaches.inc({ space, reason }),
       outputDropped: (bytes) => dropped.inc({ space }, bytes),
       crashed: () => crashes.inc({ space }),
       happened: (event, times = 1) => events[event].inc({ space }, times),
       ended: (state) => ends.inc({ space, state }),
-      stepEnded: (command, result) => steps.inc({ space, command, result }),
-      tornDown: (result) => teardowns.inc({ space, result }),
-      forgeAnswered: (result) => forgeRequests.inc({ space, result }),
-      repositoryChecked: (name, isUsable) => repository.set({ space, repository: name }, Number(isUsable)),
-      sampleWaits: (waits) => {
-        disk.set({ space }, waits.disk().ratio);
-        for (const reason of WAIT_REASONS) waiting.set({ space, reason }, waits.count(reason));
-      },
     };
   };
 }

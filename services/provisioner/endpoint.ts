@@ -14,12 +14,12 @@ import { type RecordWriterHooks, startRecordWriter } from "./endpoints/record-wr
 import { registerInstance, writeStatus } from "./endpoints/instance-records.ts";
 import { MAX_CHECKPOINT_BYTES } from "../../shared/checkpoints/contract/shapes.ts";
 import { STATE_CLUSTER } from "../../shared/checkpoints/contract/commands.ts";
-import { startStateWriter } from "./checkpoints/start.ts";
+import { startStateWriter } from "./state-writer.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { anchorHandlers } from "./delegation/anchors.ts";
-import { traitHandlers } from "./delegation/traits.ts";
+import { traitHandlers } from "./endpoints/traits.ts";
 import { handleCheckHandlers } from "./delegation/handle-check.ts";
-import type { Journal } from "./actions/context.ts";
+import type { Journal } from "./goal-store/context.ts";
 import { poolHandlers } from "./pools/inspect.ts";
 import { transferBucketHandlers } from "./agents/transfer-bucket.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";

@@ -5,7 +5,7 @@ import { openSpace, openUnauthenticatedSpace } from "./open-space.ts";
 import { streamHealthMetric } from "./stream-health.ts";
 import { recordTelemetry } from "./telemetry.ts";
 import { timerTelemetry } from "./checkpoints/telemetry.ts";
-import { journalTelemetry } from "./actions/telemetry.ts";
+import { journalTelemetry } from "./goal-store/telemetry.ts";
 import { limitLifetime } from "../../shared/core/keys/lifetimes.ts";
 import { brokerHealthMetric } from "./broker-health.ts";
 

@@ -38,7 +38,7 @@ import { type SetupOptions, type StreamHistory, setUpSettings, setUpStreams } fr
 import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
 import type { TimerHooks } from "./checkpoints/telemetry.ts";
 import { serveJournal } from "./actions/journal.ts";
-import type { JournalHooks } from "./actions/telemetry.ts";
+import type { JournalHooks } from "./goal-store/telemetry.ts";
 import { prepareReserve, withReserve } from "./retention/reserve.ts";
 import { existsSync } from "node:fs";
 import { keyFolder } from "../../shared/identity/keys/daemon-folder.ts";

@@ -48,7 +48,7 @@ export type HostContext = {
   /** The broker's clock in epoch milliseconds, so that all hosts agree on deadlines. */
   readonly now: () => number;
   readonly store: Store;
-  /** Appends to any journal. A run reaches it through `driver/run-access.ts`. */
+  /** Appends to any journal. A run reaches it through `runs/run-access.ts`. */
   readonly journals: Writer;
   readonly table: RunTable;
   readonly stalls: Stalls;

@@ -23,7 +23,7 @@ import { workflowHandlers } from "./commands/handlers.ts";
 import { pruneRuns } from "./commands/prune.ts";
 import { createTicker } from "./commands/schedules.ts";
 import type { HostContext, HostSettings } from "./context.ts";
-import { endRevokedRuns } from "./driver/revocations.ts";
+import { endRevokedRuns } from "./runs/revocations.ts";
 import { startScheduler } from "./driver/scheduler.ts";
 import { createStalls } from "./driver/stalls.ts";
 import { createCompiler } from "./store/programs.ts";

@@ -3,15 +3,17 @@ import type { Context } from "../../shared/daemon/process/lifecycle.ts";
 import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import type { RunEnd, RunRow } from "../../shared/workflows/rows/runs.ts";
-import { type TaskTelemetry, taskTelemetry } from "./task-telemetry.ts";
 import { recordRunSpan } from "./tracing.ts";
+import { APPLICATION } from "./application.ts";
+import type { RunMetrics } from "./extension.ts";
 
 const FAULT_LINES_PER_MINUTE = 30;
 
 type Counts = Readonly<Record<string, number>>;
 
 export type Telemetry = {
-  readonly tasks: TaskTelemetry;
+  /** The application's metrics of its own runs. */
+  readonly tasks: RunMetrics | undefined;
   readonly started: (runId: string) => void;
   readonly ended: (row: RunRow, end: RunEnd) => void;
   readonly tookOver: (runId: string) => void;
@@ -99,9 +101,9 @@ export function workflowTelemetry({
     labels: ["space"],
   });
   const limited = createLogLimiter(FAULT_LINES_PER_MINUTE, Date.now);
-  const tasksOf = taskTelemetry(metrics);
+  const tasksOf = APPLICATION?.metrics(metrics);
   return (space) => ({
-    tasks: tasksOf(space),
+    tasks: tasksOf?.(space),
     started: (runId) => {
       started.inc({ space });
       log.debug("Started a run", { space, runId });

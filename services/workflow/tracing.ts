@@ -7,9 +7,10 @@ import { hash } from "node:crypto";
 import type { JournalEntry } from "../../shared/workflows/language/types.ts";
 import type { RunEnd, RunRow } from "../../shared/workflows/rows/runs.ts";
 import { activeTracer } from "../../shared/core/tracing/tracer.ts";
+import { MANAGER_STEPS } from "./application.ts";
 
 /** The steps that an endpoint performs. */
-const REMOTE_STEPS = new Set(["call", "spawn", "turn", "ask", "despawn", "exec", "diff", "land"]);
+const REMOTE_STEPS = new Set(["call", "spawn", "turn", "ask", "despawn", ...MANAGER_STEPS.keys()]);
 
 export function beginRunSpan(parent: string | undefined): RunRow["trace"] {
   const traceparent = activeTracer()?.begin(parent);

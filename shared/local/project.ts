@@ -2,7 +2,7 @@
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
-import { CHECKOUT_FILE, worktreeFolder } from "../changes/worktrees/folder.ts";
+import { CHECKOUT_FILE, worktreeFolder } from "../agents/programs/worktree-folder.ts";
 import { tryReadFile } from "../core/files.ts";
 
 /** `.git` is a file in a submodule or a linked worktree. */

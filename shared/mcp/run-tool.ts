@@ -100,7 +100,7 @@ async function turnsOf(runs: Runs, runId: string, me: string) {
 const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
 const withCursor = (rows: object[], cursor?: string | number) =>
   cursor === undefined ? rows : [{ cursor: String(cursor) }, ...rows];
-const language = () => import("../changes/language/program.ts");
+const language = () => import("../application/language.ts");
 
 const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs, me: string) => Promise<object | object[]>>> =
   {

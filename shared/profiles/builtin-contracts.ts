@@ -14,7 +14,6 @@ import { STATE_CLUSTER } from "../checkpoints/contract/commands.ts";
 import { WORKFLOW_CLUSTER } from "../workflows/contract/commands.ts";
 import { SERVING_CLUSTER } from "../serving/contract/commands.ts";
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../agents/contract/manager.ts";
-import { WORKSPACE_CLUSTER } from "../changes/contract/workspace.ts";
 import { ANCHOR_CLUSTER } from "../delegation/contract/anchor-commands.ts";
 import { EXACT_ISSUE_CLUSTER, EXACT_MINT_CLUSTER } from "../delegation/contract/exact.ts";
 import { TRAIT_CLUSTER } from "../delegation/contract/traits.ts";
@@ -40,6 +39,7 @@ import {
   REQUEST_ERASURE_CLUSTER,
   RUN_ERASURE_CLUSTER,
 } from "../spaces/contract/erasure.ts";
+import { ADDED_CLUSTERS } from "../application/contract.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   PROVISIONER_CLUSTER,
@@ -72,7 +72,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   ATTACH_CLUSTER,
   REMOTE_CLUSTER,
   TRANSFER_CLUSTER,
-  WORKSPACE_CLUSTER,
+ ...ADDED_CLUSTERS,
   CUSTOM_SPAWN_CLUSTER,
   AGENT_ERASURE_CLUSTER,
   WORKFLOW_CLUSTER,

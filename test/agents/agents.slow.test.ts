@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test, onTestFinished } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { type AgentInfo, type Agents, agentFailure, agentsOf, personaVersion } from "../../shared/sdk/agents/index.ts";
+import { type AgentInfo, type Agents, agentFailure, agentsOf, personaVersion } from "../../exports/source/agents.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { CotalError, ProbedService, type Session } from "../../shared/sdk/index.ts";

@@ -6,7 +6,7 @@ import xterm from "@xterm/headless";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
-import { type AttachEvent, type Attachment, attach } from "../../shared/sdk/agents/index.ts";
+import { type AttachEvent, type Attachment, attach } from "../../exports/source/agents.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { delegatedLogin } from "../../shared/delegation/client/broker-address.ts";

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Agents, agentFailure } from "../../shared/sdk/agents/index.ts";
+import { type Agents, agentFailure } from "../../exports/source/agents.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { matching, processesUsing } from "../support/programs/cli.ts";
 import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";

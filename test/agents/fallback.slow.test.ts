@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { readIfThere } from "../../shared/core/files.ts";
 import { identify } from "../../shared/daemon/process/process-identity.ts";
-import type { Agents } from "../../shared/sdk/agents/index.ts";
+import type { Agents } from "../../exports/source/agents.ts";
 import { type ManagedSpace, collect, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { killManager } from "./support/manager-scenarios.ts";
 

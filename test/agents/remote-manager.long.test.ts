@@ -10,7 +10,7 @@ import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
 import { newAuthority } from "../support/http/certificates.ts";
 import { cli, startCli } from "../support/programs/cli.ts";

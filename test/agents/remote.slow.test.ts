@@ -19,7 +19,7 @@ import { Link } from "../../services/manager/remote/link.ts";
 import type { Register } from "../../shared/agents/manager-process.ts";
 import { type RemoteOptions, runRemoteManager, servePeers } from "../../services/manager/remote/manager.ts";
 import type { Relay } from "../../services/manager/relay/api.ts";
-import { type AgentInfo, type Agents, agentsOf, attach } from "../../shared/sdk/agents/index.ts";
+import { type AgentInfo, type Agents, agentsOf, attach } from "../../exports/source/agents.ts";
 import { agentExchange } from "../../shared/identity/client/agent-exchange.ts";
 import type { UserCredentials } from "../../shared/identity/client/identity.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";

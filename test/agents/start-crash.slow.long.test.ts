@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { agentFailure } from "../../shared/sdk/agents/index.ts";
+import { agentFailure } from "../../exports/source/agents.ts";
 import { type ManagedSpace, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { programFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";

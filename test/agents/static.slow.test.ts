@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import type { WorkItem } from "../../cli/agents/team/application/steps.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { fromSecret, signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { type RequestHandler, type Session, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { clientOf, messageOf } from "../a2a/support.ts";

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { matching, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 

@@ -7,7 +7,7 @@ import { signedIn } from "../../shared/local/signed-in.ts";
 import { openBucket } from "../../services/manager/transfers/bucket.ts";
 import { removeIdleUploads } from "../../services/manager/transfers/command.ts";
 import { type SendPiece, receiveTranscript } from "../../services/manager/transfers/receive.ts";
-import { TRANSFER_IDLE_MS, openStaging } from "../../services/manager/transfers/staging.ts";
+import { TRANSFER_IDLE_MS, openStaging } from "../../services/manager/host/staging.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { SimulatedCrash, type WriteCrashPoint, createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";

@@ -11,7 +11,7 @@ import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { freePort } from "../support/broker/nats-server.ts";

@@ -1,6 +1,6 @@
 /** Checks what an agent in the manager's container can do, by running a shell script as that agent's program. */
 import { expect } from "vitest";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { POLL, inManager } from "./support/compose-team.ts";
 import type { Compose } from "./support/compose.ts";

@@ -1,7 +1,7 @@
 /** The target modes `child` and `ledger`, which the provisioner decides from the ledger, and `any` (§13.2). */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { handlesOf } from "../../shared/delegation/client/index.ts";

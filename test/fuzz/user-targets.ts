@@ -14,7 +14,7 @@ import { Line, parseManifest, sealManifest } from "../../shared/backup/format.ts
 import { readLines } from "../../shared/backup/lines.ts";
 import { decodeText } from "../../shared/core/text-file.ts";
 import { parseDuration } from "../../shared/workflows/language/library/duration.ts";
-import { check, compile } from "../../shared/changes/language/program.ts";
+import { check, compile } from "../../shared/application/language.ts";
 import { parseScript } from "../../shared/workflows/language/simulation/script.ts";
 import { channelPattern } from "../../shared/core/contract/channels.ts";
 import { isObject, parseJson } from "../../shared/core/contract/json.ts";

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from
 import { basename, join } from "node:path";
 import { Objm } from "@nats-io/obj";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { FileStore } from "../../services/delivery/files/store.ts";
+import { FileStore } from "../../services/delivery/file-store/store.ts";
 import { createFileSweep } from "../../services/delivery/files/sweep.ts";
 import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { FILES_CLUSTER } from "../../shared/messaging/contract/files.ts";

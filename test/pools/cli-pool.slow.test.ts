@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { defineCluster, registerVirtualEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { type ManagedSpace, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";

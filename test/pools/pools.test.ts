@@ -2,7 +2,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { readDepth } from "../../services/provisioner/pools/queue.ts";
-import { poolConsumer } from "../../services/provisioner/actions/consumers.ts";
+import { poolConsumer } from "../../services/provisioner/goal-store/consumers.ts";
 import { allRows } from "../../shared/core/broker/storage/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { type WorkFunction, defineAction, startWorker, z } from "../../shared/sdk/endpoint/index.ts";

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Host, defineCluster, hostEndpoint, servicesOf, z } from "../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
-import { type StepDeps, runServiceStep } from "../../services/auth/managed/services.ts";
+import { type StepDeps, runServiceStep } from "../../services/auth/user-services/instance-authority.ts";
 import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
 import { loadCheckpoint, settle } from "../../services/provisioner/checkpoints/store.ts";
 import { createWaitingList } from "../../services/provisioner/checkpoints/waiting.ts";

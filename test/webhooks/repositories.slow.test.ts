@@ -8,7 +8,7 @@ import { createSources } from "../../cli/webhooks/notify/sources.ts";
 import { triggerPaths } from "../../cli/webhooks/triggers/store.ts";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";

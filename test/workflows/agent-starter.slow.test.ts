@@ -2,7 +2,7 @@
 import { globSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";

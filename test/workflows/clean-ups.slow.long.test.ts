@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vit
 import { nextTick } from "../../shared/workflows/cron.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { pause } from "../../shared/core/async/wait.ts";
-import { compile } from "../../shared/changes/language/program.ts";
+import { compile } from "../../shared/application/language.ts";
 import { dryRun } from "../../shared/workflows/language/index.ts";
 import { matching } from "../support/programs/cli.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../support/random/seeded.ts";

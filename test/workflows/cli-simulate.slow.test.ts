@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
 import { BUILTINS } from "../../shared/workflows/language/engine/builtins.ts";
-import { compile } from "../../shared/changes/language/program.ts";
+import { compile } from "../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../shared/workflows/language/index.ts";
 import { type CliResult, matching, runCommand } from "../support/programs/cli.ts";
 

@@ -6,7 +6,7 @@ import { pruneRuns } from "../../services/workflow/commands/prune.ts";
 import { findLoss } from "../../services/workflow/effects/wait/lost-posts.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { compile } from "../../shared/changes/language/program.ts";
+import { compile } from "../../shared/application/language.ts";
 import { dryRun } from "../../shared/workflows/language/index.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { workflowKey } from "../../shared/workflows/rows/runs.ts";

@@ -1,6 +1,6 @@
 /** The broker loses a journal's last record, and the host crashes before it can release the run. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { type TestHostSettings, interceptSteps } from "../support/workflows/workflow-host.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 

@@ -8,7 +8,7 @@ import { pruneRuns } from "../../services/workflow/commands/prune.ts";
 import type { HostContext } from "../../services/workflow/context.ts";
 import { createRunTable } from "../../services/workflow/store/run-table.ts";
 import { leaderLast } from "../../shared/core/broker/storage/leader.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
 import { personaText } from "../support/spaces/managed-space.ts";

@@ -1,7 +1,7 @@
 /** Language 2 and `once` on a real space. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
-import { agentsOf } from "../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { NameRow, nameKey } from "../../shared/agents/rows.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { until } from "../support/until.ts";

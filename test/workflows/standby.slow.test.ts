@@ -2,7 +2,7 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { unlessFailing } from "../../shared/core/files.ts";
-import { agentsOf } from "../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../exports/source/agents.ts";
 import { PATIENT } from "./support/reports.ts";
 import { approved, failing, startSlotSpace } from "./support/slots.ts";
 

@@ -41,7 +41,6 @@ import {
 import { examples } from "../../core/output/help.ts";
 import { oneLine, plural, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { registerMove } from "./manager-move.ts";
 
 type Directories = { readonly workspace?: string; readonly personas?: string };
 type StartOptions = Directories & { readonly name?: string; readonly capacity: number; readonly registerAt?: string };
@@ -69,7 +68,6 @@ export function registerManager(program: Command): void {
     group.command("remove <manager>").description("Disconnect a remote manager and end its agents for good."),
     remove,
   );
-  registerMove(group);
   handle<GuestOptions>(
     withDirectories(group.command("guest <bootstrap-file>"))
       .description("Run the manager of an environment. An environment provider starts this, as root.")

@@ -4,11 +4,11 @@ import { type ManagerInfo, StatusAnswer } from "../../../shared/agents/contract/
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../../shared/agents/contract/remote.ts";
-import { SKIPPED_TEARDOWN } from "../../changes/task/teardown.ts";
 import type { CommandClient } from "../../core/connection/operator.ts";
 import { plural } from "../../core/output/text.ts";
 import { type OwnAgents, silentManager } from "./own-agents.ts";
 import type { Note } from "../../spaces/doctor/server-findings.ts";
+import { application } from "../../extension.ts";
 
 const warning = (message: string, next: string): Finding => ({ check: "agents", level: "warning", message, next });
 
@@ -26,12 +26,12 @@ export async function managerFindings(
 ): Promise<(Finding | Note)[]> {
   const [status, remotes] = await Promise.all([ask(client, "status"), remoteManagerFindings(client)]);
   const own = await checkOwn?.();
-  return [...fleetFindings(StatusAnswer.parse(status), own), ...(own?.findings ?? []), ...remotes];
+  return [...(await fleetFindings(StatusAnswer.parse(status), own)), ...(own?.findings ?? []), ...remotes];
 }
 
 /** The part of `managerFindings` that needs the capability `spawn`. */
 export async function agentFindings(client: Client, own: OwnAgents): Promise<(Finding | Note)[]> {
-  return [...fleetFindings(StatusAnswer.parse(await ask(client, "status")), own), ...own.findings];
+  return [...(await fleetFindings(StatusAnswer.parse(await ask(client, "status")), own)), ...own.findings];
 }
 
 /** The part of `managerFindings` that needs the capability `supervise`. */
@@ -58,10 +58,8 @@ function countHosted({ states }: ManagerInfo): number {
   return Object.entries(states).reduce((sum, [state, count]) => (ENDED_STATES.has(state) ? sum : sum + count), 0);
 }
 
-function fleetFindings(
-  { managers, unreachable, strandedTasks = [] }: StatusAnswer,
-  own?: OwnAgents,
-): (Finding | Note)[] {
+async function fleetFindings(status: StatusAnswer, own?: OwnAgents): Promise<(Finding | Note)[]> {
+  const { managers, unreachable } = status;
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
   const unseen = own?.agents === undefined ? undefined : total(countHosted) - own.agents.length;
@@ -104,28 +102,7 @@ function fleetFindings(
     const message = `the warnings of ${plural(unseen, "agent")} of other owners were not checked`;
     findings.push({ check: "agents", level: "note", message, next: "their owners can run cotal doctor" });
   }
-  for (const problem of managers.flatMap(({ commandProblems = [] }) => commandProblems)) {
-    findings.push({ check: "commands", level: "warning", ...problem });
-  }
-  // As a warning, this would change the exit code for a project in which nothing is wrong.
-  if (managers.some(({ skipsTeardown }) => skipsTeardown === true))
-    findings.push({ check: "commands", level: "note", ...SKIPPED_TEARDOWN });
-  for (const { repository, instanceId, isolationProblems = [] } of managers) {
-    const manager = repository === undefined ? `manager ${instanceId}` : `manager ${instanceId} of ${repository}`;
-    for (const { message, next } of isolationProblems)
-      findings.push({ check: "isolation", level: "warning", message: `${manager}: ${message}`, next });
-  }
-  for (const problem of managers.flatMap(({ forgeProblems = [] }) => forgeProblems)) {
-    findings.push({ check: "forge", level: "warning", ...problem });
-  }
-  for (const { repository, diskProblems = [] } of managers) {
-    const tasks = repository === undefined ? "new tasks" : `new tasks in ${repository}`;
-    for (const { message, next } of diskProblems)
-      findings.push({ check: "manager disk", level: "error", message: `${tasks} wait, because ${message}`, next });
-  }
-  for (const problem of [...strandedTasks, ...managers.flatMap(({ takeoverProblems = [] }) => takeoverProblems)]) {
-    findings.push({ check: "tasks", level: "error", ...problem });
-  }
+  findings.push(...((await application?.doctor())?.ofManagers(status) ?? []));
   for (const { instanceId, queuedTasks } of managers) {
     if (queuedTasks === undefined) continue;
     const message = `the manager ${instanceId} is full, and has ${plural(queuedTasks, "task")} in its queue`;

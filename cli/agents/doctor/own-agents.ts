@@ -1,14 +1,15 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
 import { groupFindings } from "../../../shared/agents/programs/launch-check.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import { type CliSessionOptions, withSession } from "../../core/connection/session.ts";
-import { worktreeFindings } from "../../changes/doctor.ts";
 import { withDaemon, withEdgeAdvice } from "../../spaces/doctor/silent-daemons.ts";
 import type { Note } from "../../spaces/doctor/server-findings.ts";
+import { application } from "../../extension.ts";
 
 export type OwnAgents = {
   readonly findings: readonly (Finding | Note)[];
@@ -21,7 +22,7 @@ export type OwnAgents = {
 export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRunning">): Promise<OwnAgents> {
   try {
     return await withSession({ ...options, isLongRunning: false }, async (session) => {
-      const own = await withDaemon(options.target, session, "manager", () => describeOwnAgents(agentsOf(session)));
+      const own = await withDaemon(options.target, session, "manager", () => describeOwnAgents(session));
       return own ?? { findings: [] };
     });
   } catch (thrown) {
@@ -33,11 +34,12 @@ export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRun
   }
 }
 
-export async function describeOwnAgents(client: Agents): Promise<OwnAgents> {
-  const [{ agents, unreachable }, { personas }, { worktrees }] = await Promise.all([
+export async function describeOwnAgents(session: Session): Promise<OwnAgents> {
+  const [client, added] = [agentsOf(session), await application?.doctor()];
+  const [{ agents, unreachable }, { personas }, notes = []] = await Promise.all([
     client.list(),
     client.personas(),
-    client.worktrees(),
+    added?.ofUser(session),
   ]);
   return {
     agents,
@@ -45,8 +47,8 @@ export async function describeOwnAgents(client: Agents): Promise<OwnAgents> {
     findings: [
       ...unreachable.map(silentManager),
       ...agents.flatMap(agentFindings),
-      ...personaFindings(await byRepository(client, personas)),
-      ...worktreeFindings(worktrees),
+      ...personaFindings((await added?.personas(session, personas)) ?? personas),
+      ...notes,
     ],
   };
 }
@@ -84,19 +86,6 @@ export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
   return state === "waiting" ? finding("note", "see what it waits for with cotal approvals") : [];
 }
 
-/** One manager that can start a persona is enough, unless the others work on other repositories. */
-async function byRepository(client: Agents, personas: readonly PersonaInfo[]): Promise<readonly PersonaInfo[]> {
-  const hasFindings = personas.some(({ checks = [] }) => checks.some(({ findings }) => findings.length > 0));
-  if (!hasFindings) return personas;
-  const { repositories } = await client.repositories();
-  const names = [...new Set(repositories.map(({ name }) => name))];
-  if (names.length < 2) return personas;
-  const personasOf = async (repository: string): Promise<PersonaInfo[]> =>
-    (await client.personas(undefined, repository)).personas.map((persona) =>
-      Object.assign(persona, { name: `${persona.name} of ${repository}` }),
-    );
-  return (await Promise.all(names.map(personasOf))).flat();
-}
 
 function personaFindings(personas: readonly PersonaInfo[]): (Finding | Note)[] {
   const next = "see cotal persona list";

@@ -1,6 +1,6 @@
 /** `cotal run diff`: prints a run's change. */
 import type { Command } from "commander";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { Change, type ChangeRef, GIT_DIFF } from "../../../shared/changes/contract/workspace.ts";

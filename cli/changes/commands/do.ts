@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { z } from "zod";
 import { INSTALL_BUBBLEWRAP, findBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { CheckStatus } from "../../../shared/changes/contract/evidence.ts";

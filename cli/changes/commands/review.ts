@@ -1,7 +1,7 @@
 /** `cotal review`: tests and reviews a branch or a pull request that Cotal did not write. */
 import { type Command, Option } from "commander";
-import type { IssueRef } from "../../../shared/changes/contract/forge.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
+import type { IssueRef } from "../../../shared/workflows/contract/forge-events.ts";
 import { choosesSpace } from "../../core/connection/target.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";

@@ -1,6 +1,7 @@
 /** `cotal run worktree`: lists and removes the Git worktrees that hold work which has not landed. */
 import type { Command } from "commander";
 import type { WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { reportUnreachable, withAgents } from "../../agents/connect.ts";
 import type { Exit } from "../../core/exit.ts";
 import { formatBytes, oneLine, tableWithHeader } from "../../core/output/text.ts";
@@ -19,7 +20,7 @@ export function registerWorktree(run: Command): void {
 
 async function list(invocation: Invocation<object>): Promise<Exit> {
   const { out } = invocation;
-  const { worktrees, unreachable } = await withAgents(invocation, (agents) => agents.worktrees());
+  const { worktrees, unreachable } = await withAgents(invocation, (_agents, session) => agentsOf(session).worktrees());
   const rows = worktrees.map((each) => {
     out.item({ kind: "worktree", ...withIsoTimestamps(each, "createdAt") });
     const { worktree, run = "-", branch, inUse, createdAt, path = "-" } = each;
@@ -38,7 +39,7 @@ function sizeOf({ path, bytes }: WorktreeInfo): string {
 
 async function remove(invocation: Invocation<{ run?: string }>, worktree = ""): Promise<void> {
   const ref = { worktree, run: invocation.options.run };
-  const { branch, commit } = await withAgents(invocation, (agents) => agents.removeWorktree(ref));
+  const { branch, commit } = await withAgents(invocation, (_agents, session) => agentsOf(session).removeWorktree(ref));
   invocation.out.item(
     { kind: "worktree-removed", ...ref, branch, commit },
     `Removed the worktree ${worktree} and the branch ${oneLine(branch)}${commit === undefined ? "" : ` (was ${commit})`}.`,

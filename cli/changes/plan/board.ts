@@ -1,5 +1,5 @@
 /** Reads the state of a plan from the results of its `board` steps, and edits it. The CLI and the console share this. */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { totalUsage } from "../../../shared/agents/contract/usage.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";

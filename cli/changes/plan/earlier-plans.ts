@@ -1,7 +1,7 @@
 /** Finds a project's earlier plans, and what they have done. */
 import { z } from "zod";
 import { PLAN_WORKFLOW, type PlanTask, titleOf } from "../../../shared/changes/contract/plan.ts";
-import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
+import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";

@@ -1,7 +1,7 @@
 /** `cotal do --plan`: its options, and the sources of its tasks. */
 import { Option } from "commander";
 import { findProject } from "../../../shared/local/project.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { MAX_JOBS } from "../../../shared/agents/files/team-do.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import pLimit from "p-limit";
 import { z } from "zod";
-import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/changes/sdk.ts";
 import { MAX_MESSAGE_LENGTH } from "../../../shared/agents/contract/activity.ts";
 import type { WorktreeProgress } from "../../../shared/changes/contract/workspace.ts";
 import { withTimeout } from "../../../shared/core/async/wait.ts";

@@ -8,13 +8,15 @@ import { indented } from "../../core/output/text.ts";
 import { budgetQuestionLines } from "../../workflows/run/budget.ts";
 import { heldAgentsPrinter } from "../../workflows/run/held-agents.ts";
 import { followRun, noteOnInterrupt, waitingLines } from "../../workflows/run/progress.ts";
-import { type RunContext, questionAsker, takesKey } from "../../workflows/run/questions.ts";
-import { reportLines } from "../../workflows/run/report-lines.ts";
+import { questionAsker, takesKey } from "../../workflows/run/questions.ts";
+import type { RunContext } from "../../workflows/run/step-views.ts";
+import { reportLines } from "./report-lines.ts";
 import { TaskClient, type TaskState } from "./client.ts";
 import { handleKey } from "./keys.ts";
 import { keysLine } from "./lines.ts";
 import { StagePrinter, layoutOf } from "./printer.ts";
 import { Screen } from "./screen.ts";
+import "./step-views.ts";
 
 type Context = RunContext & { readonly session: Session };
 

@@ -1,7 +1,7 @@
 /** Prints each stage of one run once it is final, and returns the lines of the others. */
 import { labellerFor } from "../../workflows/run/progress.ts";
-import type { RunContext } from "../../workflows/run/questions.ts";
 import { oneLine } from "../../core/output/text.ts";
+import type { RunContext } from "../../workflows/run/step-views.ts";
 import { type Layout, finalLines, isFinal, liveLines } from "./lines.ts";
 import type { Screen } from "./screen.ts";
 import type { Stage, TaskProgress } from "./stage.ts";

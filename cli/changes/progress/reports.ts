@@ -4,12 +4,9 @@
  */
 import { z } from "zod";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
-import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
-import type { Approval } from "../../../shared/checkpoints/client/approvals.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { isObject } from "../../../shared/core/contract/json.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import { questionIn } from "../../../shared/changes/contract/question.ts";
@@ -26,18 +23,6 @@ const LandInput = z.object({ change: z.object({ worktree: z.string() }) });
 const Reported = z.object({ note: z.string().trim().min(1), questions: z.undefined().optional() });
 const PlanTaskOutput = z.object({ partOfPlan: z.string(), summary: z.string().default("") });
 
-/** Returns the open checkpoint that an approval of the run stands for. */
-export function checkpointOf({ approval }: Approval, steps: readonly RunStep[]): RunStep | undefined {
-  const name = isObject(approval.details) ? approval.details["step"] : undefined;
-  const open = steps
-    .filter(({ kind, state }) => kind === "checkpoint" && state === "pending")
-    .map((step) => ({ step, change: questionIn(step.input).change }));
-  // Parallel checkpoints can have the same name, but each prompt ends with its own change.
-  const aboutChange = open.find(
-    ({ change }) => change && approval.prompt.endsWith(describeChange(change).toWellFormed()),
-  );
-  return (aboutChange ?? open.find(({ step, change }) => change === undefined && step.name === name))?.step;
-}
 
 /** `steps` are all the run's, with their inputs. Every round has a report, because a later one describes only its correction. */
 export async function readReports(runs: Runs, steps: readonly RunStep[], checkpoint: RunStep): Promise<Report[]> {

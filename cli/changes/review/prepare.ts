@@ -1,6 +1,5 @@
 /** Prepares the run of a review, for `cotal review`, its trigger and its MCP tool: its commits, reviewer and tests. */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
-import type { IssueRef } from "../../../shared/changes/contract/forge.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { sameProgramText } from "../../../shared/changes/contract/review-text.ts";
 import type { PullRequestInfo } from "../../../shared/changes/contract/review-run.ts";
 import { REVIEW_WORKFLOW } from "../../../shared/changes/contract/task.ts";
@@ -9,6 +8,7 @@ import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
+import type { IssueRef } from "../../../shared/workflows/contract/forge-events.ts";
 import { isLocal } from "../../agents/team/personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import { chooseTests } from "../setup/test-command.ts";

@@ -1,6 +1,6 @@
 /** Tries a project's commands on its last commit, in a worktree of their own. */
 import { randomBytes } from "node:crypto";
-import type { Agents } from "../../../shared/sdk/agents/agents.ts";
+import type { Agents } from "../../../shared/changes/sdk.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import type { TestEvidence } from "../../../shared/changes/contract/evidence.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";

@@ -1,5 +1,5 @@
 /** Asks the person at the terminal how to set up and test the project, until an answer works on its last commit. */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { joinSuites } from "../../../shared/agents/files/team-commands.ts";
 import { notCopiedText } from "../../../shared/changes/contract/check-text.ts";
 import { keepEnd, keepStart } from "../../../shared/core/contract/shorten.ts";

@@ -18,7 +18,7 @@ import {
 } from "../../../shared/agents/files/persona-file.ts";
 import { COMPLETE_PRESETS, type Persona, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
-import type { Agents } from "../../../shared/sdk/agents/agents.ts";
+import type { Agents } from "../../../shared/changes/sdk.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";

@@ -1,5 +1,5 @@
 /** Asks the manager, before a task starts, whether it could push the result. */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Context, TaskOptions } from "./task.ts";
 import { retryWithNotice } from "../../core/connection/slow-space.ts";

@@ -1,9 +1,9 @@
 /** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
 import { z } from "zod";
-import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
-import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
+import { type Agents, agentsOf } from "../../../shared/changes/sdk.ts";
+import { Feedback } from "../../../shared/changes/contract/forge.ts";
 import { Change, ChangeRef, LandResult, type WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
-import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
+import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
 import { MODEL_SETTING } from "../../../shared/agents/files/team-do.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -20,6 +20,7 @@ import { conversationOf } from "./conversation.ts";
 import { chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
+import { IssueRef } from "../../../shared/workflows/contract/forge-events.ts";
 import { queryGit } from "../../core/git.ts";
 import { storedChoices } from "./stored-choices.ts";
 

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, lstatSync } from "node:fs";
 import { join } from "node:path";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
 import type { Change } from "../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
@@ -11,9 +11,9 @@ import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { isLocal } from "../../agents/team/personas.ts";
 import { oneLine } from "../../core/output/text.ts";
+import type { HandTool } from "../../workflows/run/step-views.ts";
 
 type Context = { readonly session: Session | undefined; readonly target: Target; readonly out: Output };
-export type HandTool = "editor" | "shell";
 /** Resolves when the user leaves the tool. */
 export type OpenWorktree = (tool: HandTool) => Promise<void>;
 

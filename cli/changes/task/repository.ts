@@ -1,12 +1,12 @@
 /** Chooses the repository of a task, in a space whose managers each have one. */
-import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/changes/sdk.ts";
 import type { ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
 import {
   distinctRepositories,
   isSameRepository,
   repositoryName,
-} from "../../../shared/changes/forge/repository-name.ts";
+} from "../../../shared/workflows/contract/repository-names.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { confirmDespite } from "./confirm.ts";

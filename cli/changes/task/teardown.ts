@@ -1,6 +1,6 @@
 /** Warns if a project has a command `teardown` that does not say whether it runs after tasks. */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
-import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
+import { agentsOf } from "../../../shared/changes/sdk.ts";
+import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Context } from "./task.ts";
 

@@ -3,9 +3,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
-import { STORED_ENTRY, STORED_IMPORT, builtInFiles } from "../../../shared/workflows/client/built-in.ts";
+import { builtInFiles, storedImportOf } from "../../../shared/workflows/client/built-in.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
-import { filesOf, isBuiltInFile, mainSource, pack, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
+import { filesOf, isBuiltInFile, mainSource, pack } from "../../../shared/workflows/language/syntax/bundle.ts";
+import { DO_WORKFLOW } from "../../../shared/changes/contract/do-workflow.ts";
 import type { Output } from "../../core/output/output.ts";
 import { loadProgram } from "../../workflows/run/program-file.ts";
 import { releaseOfCopy } from "../migrations/copied-workflows.ts";
@@ -29,7 +30,9 @@ export const builtInWorkflow = (): TaskWorkflow => ({
   missing: [],
 });
 
-const importsBuiltIn = (source: string): boolean => unpack(source).has(STORED_ENTRY);
+const STORED_IMPORT = storedImportOf(DO_WORKFLOW);
+
+const importsBuiltIn = (source: string): boolean => filesOf(source).some(({ file }) => isBuiltInFile(file));
 
 /** Returns undefined if the project's workflow has errors, after printing them. */
 export function chooseWorkflow(project: string, out: Output): TaskWorkflow | undefined {
@@ -60,5 +63,5 @@ export function withCurrentBuiltIn(stored: string): string {
   const main = mainSource(stored);
   const ownFiles = filesOf(stored).filter(({ file }) => !isBuiltInFile(file));
   const importers = [{ file: "", source: main }, ...ownFiles].filter(({ source }) => source.includes(STORED_IMPORT));
-  return pack(main, [...ownFiles, ...builtInFiles(importers.map(({ file }) => file))]);
+  return pack(main, [...ownFiles, ...builtInFiles(DO_WORKFLOW, importers.map(({ file }) => file))]);
 }

@@ -1,5 +1,5 @@
 /** Colours a unified diff, or an agent's request with its command and changes. */
-import { diffLines } from "../../../shared/changes/contract/diff-lines.ts";
+import { diffLines } from "../../../shared/core/contract/diff-lines.ts";
 import type { Output } from "./output.ts";
 import { indented } from "./text.ts";
 

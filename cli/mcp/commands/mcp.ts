@@ -13,6 +13,7 @@ import { MCP_CLIENTS, type ServerCommand } from "../clients.ts";
 import { type Output, outputFailureSignal } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
+import { application } from "../../extension.ts";
 
 type ConfigOptions = McpOptions & {
   readonly hooks?: boolean;
@@ -50,14 +51,14 @@ export function registerMcp(program: Command): void {
 async function serve(invocation: Invocation<McpOptions>): Promise<void> {
   const { options, out, target } = invocation;
   validateOptions(options, target());
-  const [{ TOOLS, serveTools }, { superviseAgent }, { reviewTool }] = await Promise.all([
+  const [{ TOOLS, serveTools }, { superviseAgent }, added = []] = await Promise.all([
     import("../../../shared/mcp/server.ts"),
     import("../supervisor.ts"),
-    import("../review-tool.ts"),
+    application?.mcpTools(invocation),
   ]);
   // This call turns off the immediate exit on a broken pipe: unread messages must first go back to the broker.
   outputFailureSignal();
-  const source = { ...superviseAgent(options, out), tools: [...TOOLS, reviewTool(invocation)] };
+  const source = { ...superviseAgent(options, out), tools: [...TOOLS, ...added] };
   try {
     await serveTools(source, {
       input: process.stdin,

@@ -1,6 +1,6 @@
 /** The options that every kind of trigger has: which events it accepts, from whom, and how often. */
 import { Command, Option } from "commander";
-import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
+import { repositoryName } from "../../../shared/workflows/contract/repository-names.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { OPEN_OWNER, principal } from "../../../shared/core/contract/principals.ts";
 import { UsageError, argument, collectList, wholeNumber } from "../../core/exit.ts";

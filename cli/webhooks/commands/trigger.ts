@@ -1,7 +1,7 @@
 /** `cotal run trigger`: starts runs when signed webhooks arrive. */
 import { existsSync, rmSync } from "node:fs";
 import { basename, parse } from "node:path";
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
@@ -17,13 +17,6 @@ import { examples } from "../../core/output/help.ts";
 import type { Item } from "../../core/output/output.ts";
 import { oneLine, table, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { doTask, registerDo } from "../../changes/commands/do.ts";
-import { reviewerOptions } from "../../changes/commands/review.ts";
-import { type PreparedReview, type ReviewOptions, prepareReview } from "../../changes/review/prepare.ts";
-import { startSpace } from "../../core/connection/start-space.ts";
-import { withProjectRuns } from "../../workflows/run/connect.ts";
-import { planOptions } from "../../changes/plan/start.ts";
-import type { AgentOptions } from "../../changes/task/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
 import { A2A_PATH } from "../../../shared/a2a/contract/server.ts";
@@ -33,7 +26,6 @@ import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts"
 import { startCountingLabels } from "../triggers/catch-up-state.ts";
 import { isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { storedRepositories } from "../triggers/repositories.ts";
-import { prepareForRepositories } from "../triggers/task-repositories.ts";
 import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { resolveTarget } from "../../core/connection/target.ts";
@@ -41,10 +33,6 @@ import { type TriggerOptions, termsOf, withTerms } from "./trigger-terms.ts";
 
 const DEFAULT_PORT = 7780;
 const MAX_INPUT_BYTES = 32 * 1024;
-/** GitHub and Gitea have different names for a push. `readDelivery` adds a new target branch, and the merge queue. */
-const PULL_REQUEST_EVENTS = ["opened", "reopened", "synchronize", "synchronized"].map(
-  (action) => `pull_request.${action}`,
-);
 
 export function registerTrigger(run: Command): void {
   const trigger = run.command("trigger").description("Start runs when signed webhooks, such as GitHub's, arrive.");
@@ -55,27 +43,6 @@ export function registerTrigger(run: Command): void {
     .addOption(languageOption())
     .addHelpText("after", examples("run trigger set triage.js --event issues.opened --sender alice,bob"));
   handle(setCommand, set);
-
-  const doCommand = withTerms(trigger.command("do <task>"), "do")
-    .description("Create or replace a trigger that works like cotal do. The event's text is added to the task.")
-    .addHelpText("after", examples('run trigger do "Fix this issue" --label cotal --sender alice --pr'));
-  const original = new Command();
-  registerDo(original);
-  for (const option of original.commands[0]?.options ?? [])
-    if (
-      !["--detach", "--continue", "--repository", ...planOptions().map(({ long }) => long)].includes(option.long ?? "")
-    )
-      doCommand.addOption(option);
-  handle(doCommand, setTask);
-
-  const reviewCommand = withTerms(trigger.command("review"), "review", ["--event", "--label", "--scheme"])
-    .description(
-      "Create or replace a trigger that runs cotal review on each new or updated pull request, comments, and sets a commit status.",
-    )
-    .addOption(new Option("--any-sender", "review the pull requests of everyone who can open one").conflicts("sender"))
-    .addHelpText("after", examples("run trigger review --sender alice,bob --sandbox"));
-  for (const option of reviewerOptions()) reviewCommand.addOption(option);
-  handle(reviewCommand, setReview);
 
   handle(trigger.command("list").description("List the triggers in this state directory."), list);
   handle(trigger.command("delete <name>").description("Delete a trigger and its secret. Its runs continue."), remove);
@@ -113,44 +80,14 @@ async function set(
 }
 
 /** Returns whether the trigger's actor has an identity of its own. */
-async function renewIdentity({ options }: Invocation<TriggerOptions>): Promise<boolean> {
+export async function renewIdentity({ options }: Invocation<TriggerOptions>): Promise<boolean> {
   const target = resolveTarget(options);
   if (!needsOwnIdentity(target, options.actor)) return false;
   await issueIdentity(target, options.actor, CAPABILITIES);
   return true;
 }
 
-async function setTask(invocation: Invocation<TriggerOptions & AgentOptions>, task = ""): Promise<Exit> {
-  const terms = termsOf(invocation.options, "do");
-  const options = {
-    ...invocation.options,
-    repository: undefined,
-    ...((await renewIdentity(invocation)) && { as: terms.actor }),
-  };
-  return doTask({ ...invocation, options }, task, async (prepareIn, session) => {
-    const prepared = await prepareForRepositories(terms, prepareIn, session, invocation.out);
-    if (prepared === undefined) return Exit.Refused;
-    const { start, repositories, plan } = prepared;
-    return save(invocation, Trigger.parse({ ...terms, repositories, isTask: true, start }), plan);
-  });
-}
 
-async function setReview(invocation: Invocation<TriggerOptions & Omit<ReviewOptions, "repository">>): Promise<Exit> {
-  const { options: given, out } = invocation;
-  const terms = termsOf({ ...given, scheme: "github", event: PULL_REQUEST_EVENTS }, "review");
-  const options = { ...given, ...((await renewIdentity(invocation)) && { as: terms.actor }) };
-  if (!(await startSpace(options, out))) return Exit.Refused;
-  return withProjectRuns({ ...invocation, options }, async (_runs, project, session) => {
-    if (session === undefined) return Exit.Refused;
-    const context = { target: invocation.target(), session, project, out, directory: process.cwd() };
-    const prepareIn = (repository: string | undefined): Promise<PreparedReview> =>
-      prepareReview(context, { kind: "any-pull-request" }, { ...options, repository });
-    const prepared = await prepareForRepositories(terms, prepareIn, session, out);
-    if (prepared === undefined) return Exit.Refused;
-    const { start, repositories, plan } = prepared;
-    return save(invocation, Trigger.parse({ ...terms, repositories, isTask: false, isReview: true, start }), plan);
-  });
-}
 
 function itemOf(trigger: Trigger): Item {
   const { start, name, scheme, events, labels, senders, actor, runsPerHour } = trigger;
@@ -169,7 +106,7 @@ function itemOf(trigger: Trigger): Item {
   };
 }
 
-async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
+export async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
   const { options, out } = invocation;
   const { name, scheme, actor } = trigger;
   const target = signInTarget(invocation, "triggers");
@@ -258,3 +195,4 @@ async function serve(invocation: Invocation<{ host: string; port: number }>): Pr
   await whenAborted(host.stopping);
   await close();
 }
+

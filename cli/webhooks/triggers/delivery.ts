@@ -169,3 +169,9 @@ export function inputOf(trigger: Trigger, delivery: Delivery): Record<string, un
   const queued = group && { pull: { number: group.number }, mergeGroup: group.commits };
   return { ...input, ...queued, event: { trigger: trigger.name, type, sender, ...subject, text, untrusted } };
 }
+
+/** A request that the listener has received. */
+export type Received = { readonly headers: Headers; readonly body: Buffer };
+
+/** `cause` is for the log, and not for the sender. */
+export type Answer = Refusal & { readonly runId?: string; readonly retryAfter?: number; readonly cause?: string };

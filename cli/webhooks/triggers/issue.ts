@@ -1,10 +1,8 @@
 /** What an event of GitHub or Gitea says about its issue, its labels and its sender. */
 import { z } from "zod";
-import { Author, IssueRef } from "../../../shared/changes/contract/forge.ts";
-import { MergeGroup } from "../../../shared/changes/contract/review-run.ts";
 import { Subject as RunSubject } from "../../../shared/workflows/contract/subject.ts";
-import { MARKER } from "../../../shared/changes/forge/forge.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
+import { Author, IssueRef, MergeGroup, MARKER } from "../../../shared/workflows/contract/forge-events.ts";
 
 const MAX_TITLE_LENGTH = 256;
 

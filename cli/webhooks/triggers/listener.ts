@@ -16,15 +16,14 @@ import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { A2A_PATH } from "../../../shared/a2a/contract/server.ts";
+import { application } from "../../extension.ts";
 import { readSecret } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { isSigned } from "../signatures.ts";
-import type { Received } from "./added-labels.ts";
-import { CatchUp, isTemporary } from "./catch-up.ts";
-import { readDelivery } from "./delivery.ts";
+import { readDelivery, type Received, type Answer } from "./delivery.ts";
 import type { ForgeEvent } from "./issue.ts";
 import { trackLabels } from "./label-history.ts";
-import { ANSWER_MS, type Answer, PENDING, createStarter } from "./starter.ts";
+import { ANSWER_MS, PENDING, createStarter, isTemporary } from "./starter.ts";
 import { type Trigger, readTrigger, triggerPaths } from "./store.ts";
 
 export type Listener = { readonly url: string; readonly close: () => Promise<void> };
@@ -58,7 +57,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
       oneLine(`${name}: ${message}${runId === undefined ? "" : `: ${runId}`}`),
     );
   };
-  const catchUp = new CatchUp(target, host, {
+  const catchUp = (await application?.triggers())?.catchUp(target, host, {
     start,
     onStarted: (trigger, { label, issue }, answer) => {
       deliveries.inc({ space: target.space, result: "caught-up" });
@@ -73,7 +72,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
       return trackLabels(triggerPaths(target, trigger.name).labels, read, digest);
     });
     const decide = async (): Promise<Answer> =>
-      (event && (await catchUp.answer(trigger, event, received))) ??
+      (event && (await catchUp?.answer(trigger, event, received))) ??
       ("status" in delivery ? delivery : start(trigger, delivery));
     return {
       answer: (await waitAtMost(decide(), ANSWER_MS)) ?? PENDING,
@@ -86,7 +85,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
     const trigger = readTrigger(target, request.url?.split("?")[0]?.slice(1) ?? "");
     if (trigger === undefined) return { status: 404, result: "unknown-trigger", message: "there is no such trigger" };
     if (!(await holdBodyOf(response, MAX_BODY_BYTES))) {
-      catchUp.checkSoon();
+      catchUp?.checkSoon();
       return BUSY;
     }
     const body = await readBody(request, MAX_BODY_BYTES);
@@ -102,7 +101,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
       return { status: 401, result: "unsigned", message: "the signature is missing, wrong or too old" };
     }
     const { answer, id } = await handle(trigger, { headers: request.headers, body });
-    if (isTemporary(answer)) catchUp.checkSoon();
+    if (isTemporary(answer)) catchUp?.checkSoon();
     print(trigger, id, answer);
     return answer;
   };
@@ -143,7 +142,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
     throw notExecuted(ErrorCode.FailedPrecondition, message, "choose another address with --host and --port");
   });
   const { port } = server.address() as AddressInfo;
-  void catchUp.run();
+  void catchUp?.run();
   const close = async (): Promise<void> => {
     await waitAtMost(once(server.close(), "close"), DRAIN_MS);
     forceClose();

@@ -3,17 +3,11 @@
  *
  * Invariant: the list is stored, so an event is neither refused nor sent elsewhere because its manager is down.
  */
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
-import type { RepositoriesAnswer, ServedRepository } from "../../../shared/changes/contract/repositories.ts";
-import { distinctRepositories, isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
-import { findServed, notServedError } from "../../changes/task/repository.ts";
-import { withSession } from "../../core/connection/session.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { createOutput } from "../../core/output/output.ts";
-import { actorCredentials } from "../../identity/actor-secret.ts";
+import { application } from "../../extension.ts";
 import { readStored } from "../files.ts";
 import type { Delivery, Refusal } from "./delivery.ts";
 import type { ForgeEvent } from "./issue.ts";
@@ -21,26 +15,6 @@ import { type Trigger, TriggerRepository, triggerPaths } from "./store.ts";
 
 const MAX_NAME_LENGTH = 200;
 
-/** Without `wanted`, takes the space's configured repositories, or else what its workspace is a clone of. */
-export function selectRepositories(
-  { repositories, unreachable }: RepositoriesAnswer,
-  wanted?: readonly string[],
-): ServedRepository[] {
-  if (wanted !== undefined) {
-    const found = wanted.map((name) => {
-      const served = findServed(repositories, name);
-      if (served === undefined) throw notServedError(name, repositories);
-      return served;
-    });
-    return distinctRepositories(found);
-  }
-  const configured = repositories.filter(({ isConfigured }) => isConfigured);
-  if (configured.length === 0 && unreachable.length > 0) {
-    const message = `the manager ${unreachable.join(", ")} did not say which repository it works on`;
-    throw notExecuted(ErrorCode.Unavailable, message, "start or upgrade it");
-  }
-  return distinctRepositories(configured.length > 0 ? configured : repositories);
-}
 
 /** Returns `undefined` for a task's trigger of an earlier release that has not been used since. */
 export function storedRepositories(
@@ -55,15 +29,7 @@ export function storedRepositories(
 export async function repositoriesOf(target: Target, trigger: Trigger): Promise<TriggerRepository[]> {
   const stored = storedRepositories(target, trigger);
   if (stored !== undefined) return stored;
-  const credentials = actorCredentials(target, trigger.actor);
-  const served = await withSession({ target, credentials, out: createOutput(true), isLongRunning: false }, (session) =>
-    agentsOf(session).repositories({ identify: true }),
-  );
-  const entries = selectRepositories(served).map(({ name, identity, isConfigured }) => ({
-    name,
-    ...identity,
-    ...(isConfigured && { input: { repository: name } }),
-  }));
+  const entries = (await (await application?.triggers())?.servedRepositories(target, trigger)) ?? [];
   writePrivate(triggerPaths(target, trigger.name).repositories, JSON.stringify(entries));
   return entries;
 }

@@ -18,17 +18,14 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { listIfThere, readIfThere } from "../../../shared/core/files.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
-import { withCurrentBuiltIn } from "../../changes/task/workflow.ts";
 import type { Target } from "../../core/connection/target.ts";
+import { application } from "../../extension.ts";
 import { type WithRuns, shareConnections } from "./connections.ts";
-import { reviewSource } from "../../changes/review/prepare.ts";
-import { type Delivery, type Refusal, inputOf } from "./delivery.ts";
+import { type Delivery, inputOf, type Answer } from "./delivery.ts";
 import { earlierRun, issueFile, startForIssue } from "./issue-runs.ts";
 import { triggerForEvent } from "./repositories.ts";
 import { type Trigger, triggerPaths } from "./store.ts";
 
-/** `cause` is for the log, and not for the sender. */
-export type Answer = Refusal & { readonly runId?: string; readonly retryAfter?: number; readonly cause?: string };
 
 /** `record` and `issue` are the files of the delivery and its issue. */
 type Job = {
@@ -59,12 +56,11 @@ export const PENDING: Answer = {
 
 /** Starts a task or a review with this version's built-in workflow, and any other trigger with the program that it stores. */
 async function withProgramOf<T>(
-  { isTask, isReview, start }: Trigger,
+  trigger: Trigger,
   startRun: (source: string) => Promise<T>,
 ): Promise<T> {
-  let current = start.source;
-  if (isTask) current = withCurrentBuiltIn(start.source);
-  if (isReview === true) current = reviewSource();
+  const { start } = trigger;
+  const current = (await application?.triggers())?.currentProgram(trigger) ?? start.source;
   try {
     return await startRun(current);
   } catch (thrown) {
@@ -188,3 +184,5 @@ function secondsUntilAllowed(deliveries: string, runsPerHour: number): number {
   });
   return Math.ceil((HOUR_MS - (ages.toSorted((a, b) => a - b)[runsPerHour - 1] ?? HOUR_MS)) / 1000);
 }
+
+export const isTemporary = ({ status }: Answer): boolean => status === 429 || status >= 500;

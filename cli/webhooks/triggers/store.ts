@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { type SpaceLocation, webhookPaths } from "../../../launcher/stack/notifier.ts";
-import { RepositoryIdentity } from "../../../shared/changes/contract/repositories.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { listIfThere } from "../../../shared/core/files.ts";
+import { RepositoryIdentity } from "../../../shared/workflows/contract/forge-events.ts";
 import { readStored } from "../files.ts";
 
 /** A repository whose events a trigger accepts. `input` replaces fields of the trigger's own. */

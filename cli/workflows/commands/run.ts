@@ -1,15 +1,12 @@
 /** `cotal run`: the commands for workflows. */
 import type { Command } from "commander";
 import { registerTrigger } from "../../webhooks/commands/trigger.ts";
-import { registerPlan } from "../../changes/plan/command.ts";
 import { registerCheck } from "../run/check.ts";
-import { registerDiff } from "../../changes/commands/diff.ts";
 import { registerSimulate } from "../run/simulate.ts";
 import { registerSchedule } from "../run/schedule.ts";
 import { registerControl } from "../run/control.ts";
 import { registerShow } from "../run/show.ts";
 import { registerStart } from "../run/start.ts";
-import { registerWorktree } from "../../changes/commands/worktree.ts";
 
 export function registerRun(program: Command): void {
   const run = program.command("run").description("Check, simulate and run workflows.");
@@ -17,10 +14,7 @@ export function registerRun(program: Command): void {
   registerSimulate(run);
   registerStart(run);
   registerShow(run);
-  registerPlan(run);
-  registerDiff(run);
   registerControl(run);
   registerSchedule(run);
   registerTrigger(run);
-  registerWorktree(run);
 }

@@ -3,8 +3,8 @@ import { statSync } from "node:fs";
 import { join, posix } from "node:path";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { listIfThere, tryReadFile } from "../../../shared/core/files.ts";
-import { BUILT_IN_IMPORT } from "../../../shared/workflows/client/built-in.ts";
 import { LIMITS } from "../../../shared/workflows/language/index.ts";
+import { BUILT_IN_WORKFLOW } from "../../../shared/application/contract.ts";
 
 /** `file` is relative to the project. `summary` is the first sentence of its opening comment, or empty. */
 export type WorkflowFile = { readonly file: string; readonly summary: string };
@@ -31,7 +31,7 @@ export function findWorkflows(project: string): WorkflowFile[] {
 }
 
 function isWorkflow(text: string): boolean {
-  if (CALLS_BUILT_IN.test(text) && text.includes(BUILT_IN_IMPORT)) return true;
+  if (CALLS_BUILT_IN.test(text) && BUILT_IN_WORKFLOW !== undefined && text.includes(BUILT_IN_WORKFLOW.specifier)) return true;
   return STEP.test(text) && !OTHER_PROGRAM.test(text);
 }
 

@@ -1,7 +1,7 @@
 /** Reads a workflow file and prints its errors and warnings. */
 import { Option } from "commander";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
-import { check, compile } from "../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../shared/application/language.ts";
 import {
   type Diagnostic,
   LanguageError,

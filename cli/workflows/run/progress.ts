@@ -5,11 +5,7 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { describeSubject } from "../../../shared/workflows/contract/subject.ts";
-import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
-import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
-import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
-import { questionIn, questionSummary } from "../../../shared/changes/contract/question.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { takesAnswer, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
@@ -21,11 +17,11 @@ import { formatAge, isoTimestamp, withIsoTimestamps } from "../../core/output/ti
 import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { budgetLines, budgetQuestionLines } from "./budget.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
-import { type RunContext, questionAsker, takesKey } from "./questions.ts";
-import { reportLines } from "./report-lines.ts";
+import { questionAsker, takesKey } from "./questions.ts";
 import { answerOf } from "../../../shared/workflows/contract/answers.ts";
 import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import { addressLabel } from "../../../shared/identity/contract/people.ts";
+import { type RunContext, stepViews } from "./step-views.ts";
 
 const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
@@ -78,11 +74,9 @@ export function stepResult(step: RunStep, label: Labeller): string {
 
 export const answerers = (steps: readonly RunStep[]): string[] => steps.flatMap((step) => answerOf(step)?.by ?? []);
 
-export function stepDetail({ kind, result, error, child }: RunStep): string {
+export function stepDetail(step: RunStep): string {
+  const { kind, result, error, child } = step;
   const fields = isObject(result) ? result : {};
-  const exec = ExecResult.safeParse(result).data;
-  const change = Change.safeParse(result).data;
-  const land = LandResult.safeParse(result).data;
   const summaries: Record<string, unknown> = {
     spawn: labelOf(fields["agent"]),
     participant: fields["agent"],
@@ -91,11 +85,8 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
     post: "",
     request: fields["value"] ?? [fields["state"], fields["text"]].filter(Boolean).join(": "),
     child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
-    exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
-    diff: change && diffDetail(change),
-    land: land && (land.landed ? `landed ${land.commit}` : (land.url ?? `not landed: ${land.detail}`)),
   };
-  const detail = error?.message ?? summaries[kind] ?? result ?? "";
+  const detail = error?.message ?? summaries[kind] ?? stepViews.summary(step) ?? result ?? "";
   return oneLine(
     keepStart(
       typeof detail === "string" ? detail.replaceAll(/[\r\n]+/g, " ") : JSON.stringify(detail),
@@ -105,31 +96,7 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
   );
 }
 
-function diffDetail(change: Change): string {
-  const { tests, refusal } = change.evidence ?? {};
-  const result = tests && checkFact({ status: (tests.after ?? tests.before).status, output: "" }).text;
-  return [
-    refusal && "REFUSED by a Git hook",
-    tests && `tests ${result}${tests.after === undefined ? " before the change" : ""}`,
-    (tests === undefined || change.files.length > 0) && describeChange(change).split("\n")[0],
-  ]
-    .filter(Boolean)
-    .join("; ");
-}
 
-/** Returns a function that describes, once each, a run's preparation and a base on which its tests do not pass. */
-export function baseDescriber(): (step: RunStep) => string[] {
-  let [hasSetup, hasFailure] = [false, false];
-  return ({ kind, result }) => {
-    const { setup = [], tests } = (kind === "diff" ? Change.safeParse(result).data?.evidence : undefined) ?? {};
-    const lines = hasSetup ? [] : setup.map((line) => `Prepared: ${oneLine(line)}`);
-    hasSetup ||= setup.length > 0;
-    if (hasFailure || tests === undefined || tests.before.status === "passed") return lines;
-    hasFailure = true;
-    const text = `Tests before the change: ${checkFact(tests.before, tests.command).text}\n${tests.before.output}`;
-    return [...lines, indented(text.replaceAll("\r\n", "\n").trimEnd(), 4)];
-  };
-}
 
 /** Says what a pending step waits for and, for a checkpoint, how to answer it. */
 export function waitingLines(runId: string, step: RunStep): string[] {
@@ -160,12 +127,12 @@ export function waitingLines(runId: string, step: RunStep): string[] {
     ];
   }
   const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
-  const [question, choices] = [questionIn(step.input), choicesIn(input)];
+  const [question, choices] = [(typeof prompt === "string" ? prompt : "") + stepViews.question(step.input), choicesIn(input)];
   // Unlike its name, a step's key cannot also match a later question.
   const answer = `cotal run answer ${runId} ${oneLine(shellQuote(step.key))}`;
   const deny = (fields: string): string => `${answer} --value '{"approved":false${fields}}'`;
   return [
-    `Waiting for a person${until}: ${indented(question.prompt + questionSummary(question), 4)}`,
+    `Waiting for a person${until}: ${indented(question, 4)}`,
     ...(choices ? choiceLines(choices, answer, deny(',"note":"TEXT"'), deny("")) : [`  next: ${answer}${value}`]),
     ...(choices || schema !== undefined ? [] : [`  That approves. To decline: ${deny("")}`]),
   ];
@@ -250,7 +217,7 @@ export async function followRun(
   void watch(AGENT_POLL_MS, () => hasPending(waitsForAgent), printHeld);
   const mayAsk = (): boolean => budgetApproval !== undefined || hasPending(waitsForAgent) || hasPending(takesKey);
   const asking = watch(QUESTION_POLL_MS, mayAsk, askQuestions);
-  const describeBase = baseDescriber();
+  const describeFurther = stepViews.describer();
   const stopListening = noteOnInterrupt(out, runId);
   try {
     for await (const event of runs.follow(runId)) {
@@ -267,7 +234,7 @@ export async function followRun(
         return followRun(context, event.continuedAs, reportEnd);
       } else if (event.kind === "step") {
         await printProgress(context, runId, event.step, askQuestions !== undefined);
-        out.lines(...describeBase(event.step));
+        out.lines(...describeFurther(event.step));
         if (event.step.state === "pending") pending.set(event.step.key, event.step);
         else pending.delete(event.step.key);
         if (event.step.state === "pending" && takesKey(event.step)) {
@@ -296,5 +263,5 @@ async function printProgress(context: RunContext, runId: string, step: RunStep, 
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   const full = pending?.steps.find(({ key }) => key === step.key);
   if (!asks || full === undefined || !takesKey(full))
-    out.lines(...(await reportLines(context, runId, full)), ...waitingLines(runId, full ?? step));
+    out.lines(...(await stepViews.reports(context, runId, full)), ...waitingLines(runId, full ?? step));
 }

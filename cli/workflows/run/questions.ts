@@ -1,38 +1,25 @@
 /** Asks the person at the terminal about a run's checkpoints, and about its agents' requests to use tools. */
-import { z } from "zod";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import type { Runs } from "../../../shared/workflows/client/types.ts";
-import type { Session } from "../../../shared/sdk/session/types.ts";
 import { CheckpointResponse } from "../../../shared/checkpoints/contract/shapes.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { totalUsage } from "../../../shared/agents/contract/usage.ts";
-import { Change } from "../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { formatCost } from "../../agents/format.ts";
-import type { Target } from "../../core/connection/target.ts";
 import { colourDiff } from "../../core/output/diff.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
-import { checkpointOf } from "../../changes/progress/reports.ts";
-import { readDiff } from "../../changes/commands/diff.ts";
-import { type HandTool, type OpenWorktree, worktreeOpener } from "../../changes/task/hand-edit.ts";
 import { isRequestOf, labelAmong } from "./held-agents.ts";
 import { hasKeyboard, readKey, readText } from "./keyboard.ts";
-import { reportLines } from "./report-lines.ts";
+import { type RunContext, type HandTool, type OpenByHand, stepViews } from "./step-views.ts";
+import { checkpointOf } from "./checkpoint-step.ts";
 
-export type RunContext = {
-  readonly runs: Runs;
-  readonly session: Session | undefined;
-  readonly target: Target;
-  readonly out: Output;
-};
 type Context = RunContext & { readonly runId: string; readonly approvals: Approvals };
 type Question = {
   readonly lines: readonly string[];
@@ -42,7 +29,7 @@ type Question = {
   readonly edit?: (() => Promise<void>) | undefined;
   readonly choices?: readonly string[] | undefined;
   /** Lets the user edit the change that the question is about. */
-  readonly open?: OpenWorktree | undefined;
+  readonly open?: OpenByHand | undefined;
 };
 
 type AskerOptions = {
@@ -52,10 +39,8 @@ type AskerOptions = {
   readonly budgetApproval: () => string | undefined;
 };
 
-const AboutChange = z.object({ change: Change, editable: z.boolean().optional() });
 
 const POLL_MS = 1000;
-const MAX_DIFF_LINES = 1000;
 
 /** A checkpoint with a schema needs more than a key. */
 export const takesKey = ({ kind, input }: RunStep): boolean =>
@@ -140,41 +125,27 @@ async function checkpointQuestion(context: Context, item: Approval, agents: Agen
   const [{ approval }, choices] = [item, choicesOf(item)];
   const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
   const step = checkpointOf(item, steps);
-  const { change, editable } = AboutChange.safeParse(step?.input).data ?? {};
-  const reports = await reportLines(context, context.runId, step);
+  const attachment = await stepViews.attachment(context, step);
+  const reports = await stepViews.reports(context, context.runId, step);
   // A reviewer cannot list the agents of someone else's run.
   const isOwn = approval.owner === context.session?.me.principal.owner;
   const cost = isOwn
     ? describeCost(agents)
     : `Cost: ${formatCost((await context.runs.get(context.runId)).usage?.cost)}`;
   const prompt = indented(approval.prompt, 2);
-  const optionalNote = change === undefined ? "Note (optional): " : "What should change? (Enter for no note): ";
+  const optionalNote = attachment === undefined ? "Note (optional): " : "What should change? (Enter for no note): ";
   return {
     lines:
-      change === undefined
+      attachment === undefined
         ? [...reports, prompt]
-        : [...(await diffLines(context, change)), "", ...reports, prompt, `  ${cost}`],
+        : [...attachment.lines, "", ...reports, prompt, `  ${cost}`],
     noteLabel: choices ? "Note (Enter to go back): " : optionalNote,
     choices,
-    open: change !== undefined && editable === true ? await worktreeOpener(context, change) : undefined,
+    open: attachment?.open,
     mayRemember: false,
   };
 }
 
-async function diffLines(context: Context, change: Change): Promise<string[]> {
-  const { out, runId } = context;
-  try {
-    const lines = (await readDiff(context, change)).toString().trimEnd().split("\n");
-    const more = lines.length - MAX_DIFF_LINES;
-    const rest = `${more} more lines are not shown. Read them with: cotal run diff ${runId}`;
-    return [
-      colourDiff(out, lines.slice(0, MAX_DIFF_LINES).join("\n")),
-      ...(more > 0 ? [out.style("yellow", rest)] : []),
-    ];
-  } catch (thrown) {
-    return [out.style("yellow", oneLine(`Warning: ${toCotalError(thrown).message}`))];
-  }
-}
 
 function describeCost(agents: readonly AgentInfo[]): string {
   const { tokens, cost: total } = totalUsage(agents);

@@ -3,8 +3,6 @@ import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { reportReview } from "../../changes/review/report.ts";
-import { REVIEW_WORKFLOW, isTaskRun } from "../../../shared/changes/contract/task.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
@@ -14,29 +12,12 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
-import { followPlan } from "../../changes/plan/follow.ts";
-import { followTask } from "../../changes/progress/follow.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
-import {
-  followRun,
-  formatDuration,
-  printRun,
-  reportRun,
-  runItem,
-  stepResult,
-  type Labeller,
-  answerers,
-  labellerFor,
-  stepItem,
-  stepLabel,
-  stepState,
-  waitingLines,
-} from "./progress.ts";
+import { followRun, formatDuration, printRun, runItem, stepResult, type Labeller, answerers, labellerFor, stepItem, stepLabel, stepState, waitingLines } from "./progress.ts";
 import { questionAsker, takesKey } from "./questions.ts";
-import { reportLines } from "./report-lines.ts";
-import { managerWaitLines } from "./manager-waits.ts";
+import { stepViews, type RunContext } from "./step-views.ts";
 
 type ListOptions = OperatorFlag & {
   status?: RunState[];
@@ -51,6 +32,16 @@ const MAX_PAGE = 200;
 const BAR_WIDTH = 20;
 const TASK_WIDTH = 50;
 const PROBLEM_WIDTH = 100;
+
+/** Returns `undefined` for a run that is not the application's own. */
+export type FollowRun = (context: RunContext, run: Run, runId: string, verbose: boolean) => Promise<Exit> | undefined;
+
+let ownFollower: FollowRun | undefined;
+
+/** Lets the application show the progress of its own runs in another way than step by step. */
+export function setOwnFollower(follow: FollowRun): void {
+  ownFollower = follow;
+}
 
 export function registerShow(run: Command): void {
   const listCommand = run
@@ -116,12 +107,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const context = { runs, session, target: invocation.target(), out };
     if (options.follow === true) {
       const followed = await retryOutages(() => runs.get(runId), {});
-      const verbose = options.verbose === true;
-      if (followed.name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
-      if (followed.name === REVIEW_WORKFLOW)
-        return followTask(context, runId, { verbose, reportEnd: (run) => reportReview(out, run) });
-      if (!isTaskRun(followed)) return followRun(context, runId);
-      return followTask(context, runId, { verbose, reportEnd: (run) => reportRun(out, run) });
+      return ownFollower?.(context, followed, runId, options.verbose === true) ?? followRun(context, runId);
     }
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {
@@ -141,10 +127,10 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
       : undefined;
     for (const step of awaited) {
       // A question that is asked here has its reports before it.
-      if (askQuestions === undefined || !takesKey(step)) out.lines(...(await reportLines(context, runId, step)));
+      if (askQuestions === undefined || !takesKey(step)) out.lines(...(await stepViews.reports(context, runId, step)));
       out.lines(...waitingLines(runId, step));
     }
-    if (session !== undefined) out.lines(...(await managerWaitLines(session, runId, awaited)));
+    if (session !== undefined) out.lines(...(await stepViews.waits(session, runId, awaited)));
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
     if (awaited.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();

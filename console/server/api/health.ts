@@ -3,7 +3,6 @@ import { z } from "zod";
 import type { OperatorReport } from "../../../cli/console/messages.ts";
 import { agentFindings, remoteManagerFindings } from "../../../cli/agents/doctor/managers.ts";
 import { describeOwnAgents } from "../../../cli/agents/doctor/own-agents.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { type CheckName, checksOtherThan } from "../../../cli/spaces/doctor/check-list.ts";
 import { workflowFindings } from "../../../cli/workflows/doctor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -36,7 +35,7 @@ const OWN_CHECKS: readonly OwnCheck[] = [
     check: "agents",
     includes: ["personas"],
     daemon: "manager",
-    run: async (session) => agentFindings(session, await describeOwnAgents(agentsOf(session))),
+    run: async (session) => agentFindings(session, await describeOwnAgents(session)),
   },
   { check: "agents", daemon: "manager", run: remoteManagerFindings },
 ];

@@ -8,11 +8,10 @@ import { stuckReason } from "../../../shared/agents/contract/stuck.ts";
 import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
-import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { procedure } from "./procedure.ts";
 import { notableRuns } from "../runs/notable.ts";
-import { failedLandings, withoutDeclined } from "../runs/outcome.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import { OUTCOMES } from "../application.ts";
 
 export type Concern = {
   readonly key: string;
@@ -40,18 +39,18 @@ export const INBOX = {
       args.cursor === undefined ? notableRuns(session) : changedRuns(session, args.cursor),
       runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
     ]);
-    const failed = (await withoutDeclined(session, runs.filter(hasFailed))).map(async (run, index, all) => {
+    const failed = (await OUTCOMES.withoutDeclined(session, runs.filter(hasFailed))).map(async (run, index, all) => {
       if (index < all.length - NAMED_FAILURES) return runConcern(run);
       // A run that cannot be read is still listed, under its workflow's name.
       const whole = await runsOf(session)
         .get(run.runId, { program: true })
         .catch(() => undefined);
-      return runConcern({ ...run, name: taskOf(whole?.program?.input) ?? run.name });
+      return runConcern({ ...run, name: OUTCOMES.titleOf(whole?.program?.input) ?? run.name });
     });
     const completed = runs.filter(
       (run) => run.state === "completed" && !hasFailed(run) && (run.endedAt ?? 0) > Date.now() - LANDING_WINDOW_MS,
     );
-    const unlanded = (await failedLandings(session, completed)).map(({ run, ...why }) => ({
+    const unlanded = (await OUTCOMES.failedLandings(session, completed)).map(({ run, ...why }) => ({
       ...runConcern(run),
       ...why,
     }));

@@ -15,11 +15,11 @@ import {
   StepsArgs,
 } from "../../../shared/workflows/contract/shapes.ts";
 import { mainSource, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
-import { outcomeOf } from "../runs/outcome.ts";
 import { setbackOf } from "../runs/setback.ts";
 import { withStatus } from "../runs/status.ts";
 import { procedure } from "./procedure.ts";
 import { answerOf } from "../../../shared/workflows/contract/answers.ts";
+import { OUTCOMES } from "../application.ts";
 
 const CONCURRENCY = 8;
 
@@ -49,7 +49,7 @@ export const RUNS = {
     return { waits: status?.waits ?? [], unread: status?.unread };
   }),
   runOutcome: procedure(RunArgs, async ({ session }, { runId }) =>
-    outcomeOf(session, await runsOf(session).get(runId)),
+    OUTCOMES.outcomeOf(session, await runsOf(session).get(runId)),
   ),
   /** A run's input and its files. The main file comes first, and has an empty path. */
   program: procedure(RunArgs, async ({ session }, { runId }) => {

@@ -3,7 +3,7 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { FROM_NOW, changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { MAX_EXCEPTED_PROGRAMS, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
-import { mayLand } from "./outcome.ts";
+import { OUTCOMES } from "../application.ts";
 
 const PAGE_RUNS = 100;
 /** Reading a program takes a request, which pays only for a program with this many runs on a page. */
@@ -35,7 +35,7 @@ async function readNotable(session: Session): Promise<RunSummary[]> {
       checked.add(programHash);
       // If it cannot be read, its runs are all listed, and their own checks report that.
       const source = (await runs.get(runId, { program: true }).catch(() => undefined))?.program?.source;
-      if (source !== undefined && !mayLand(source)) exceptPrograms.push(programHash);
+      if (source !== undefined && !OUTCOMES.mayLand(source)) exceptPrograms.push(programHash);
     }
   }
 }

@@ -1,10 +1,10 @@
 /** Finds the steps that ended normally but with bad news, so that the timeline does not show them as successes. */
-import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
-import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { RunStep } from "../../../shared/workflows/client/index.ts";
+import { OUTCOMES } from "../application.ts";
 
-export function setbackOf({ kind, state, result }: RunStep): string | undefined {
+export function setbackOf(step: RunStep): string | undefined {
+  const { kind, state, result } = step;
   if (state !== "ok") return undefined;
   const { status, value } = isObject(result) ? result : {};
   switch (kind) {
@@ -13,27 +13,7 @@ export function setbackOf({ kind, state, result }: RunStep): string | undefined 
     case "checkpoint":
       if (status === "expired") return "expired";
       return isObject(value) && value["approved"] === false && value["edited"] !== true ? "denied" : undefined;
-    case "exec": {
-      const exec = ExecResult.safeParse(result).data;
-      if (exec?.stopped !== undefined) return `stopped: ${exec.stopped}`;
-      return exec === undefined || exec.exitCode === 0 ? undefined : `exit code ${exec.exitCode}`;
-    }
-    case "diff": {
-      const { refusal, tests } = Change.safeParse(result).data?.evidence ?? {};
-      if (refusal !== undefined) return "refused by a hook";
-      if (tests?.after?.status === "failed" && tests.byName?.result === "no-new-failures")
-        return "tests failed, but no new ones";
-      const { status: tested = "passed" } = tests?.after ?? tests?.before ?? {};
-      const when = tests?.after === undefined ? " before the change" : "";
-      return tested === "passed"
-        ? undefined
-        : `tests ${checkFact({ status: tested, output: "" }).text.toLowerCase()}${when}`;
-    }
-    case "land": {
-      const land = LandResult.safeParse(result).data;
-      return land?.landed === false && land.url === undefined ? "not landed" : undefined;
-    }
     default:
-      return undefined;
+      return OUTCOMES.setbackOf(step);
   }
 }

@@ -15,7 +15,8 @@ import { type RunStep, type RunSummary, type RunUsage, runsOf } from "../../../s
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { isActive } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
-import { type Outcome, outcomeOf } from "./outcome.ts";
+import type { Outcome } from "../extension.ts";
+import { OUTCOMES } from "../application.ts";
 import { type Wait, type WaitContext, waitsOf } from "./waits.ts";
 
 export type RunStatus = RunSummary &
@@ -48,7 +49,7 @@ export function withStatus(session: Session, summaries: readonly RunSummary[]): 
   let approvals: ReturnType<typeof readApprovals> | undefined;
   let agents: Promise<AgentInfo[]> | undefined;
   const statusOf = async (listed: RunSummary): Promise<RunStatus> => {
-    const summary = { ...listed, ...(await outcomeOf(session, listed)) };
+    const summary = { ...listed, ...(await OUTCOMES.outcomeOf(session, listed)) };
     const { runId } = summary;
     const cached = ended.get(runId);
     if (cached !== undefined) return { ...summary, ...cached, waits: [] };

@@ -6,15 +6,15 @@ import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction, useQuery } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
-import { Revealed } from "../review/revealed.tsx";
+import { Revealed } from "../ui/revealed.tsx";
 import "../styles/review.css";
 import { Empty, Header, Json, Loaded, Problem } from "../ui/elements.tsx";
 import { capitalise, clock, expiry, isRecord } from "../ui/format.ts";
 import { valuesOf } from "../ui/forms.tsx";
-import { useModule } from "./on-demand.ts";
 import { SchemaFields, answerOf } from "./schema-form.tsx";
 import { ToolCallText } from "./tool-call-text.tsx";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import { application } from "../extension.ts";
 
 const MAX_SHOWN = 100;
 
@@ -27,28 +27,11 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
 
 export const choicesOf = (item: Approval): string[] | undefined => runOf(item) && choicesIn(item.approval.details);
 
-/** The workflow host ends a question about a change with its summary. The review checks that against the run's steps. */
-const CHANGE_SUMMARY =
-  /\n\n(\d+ files? changed, \+\d+ -\d+), on .*(?:\n.+)*\nRead it with: (?:git diff \w+ \w+|cotal run diff [\w-]+)$/;
 
-/** A change is approved only in its review, which shows the diff. */
-export const isChange = (item: Approval): boolean =>
-  runOf(item) !== undefined && CHANGE_SUMMARY.test(item.approval.prompt);
 
-/** The text is complete without the colours, so it is also what shows while they load, or if they fail to. */
-function ToolCallWithDiff({ text }: { text: string }): VNode {
-  const { data } = useModule(() => import("../review/tool-call.tsx"));
-  return data ? <data.ToolCallDiff text={text} /> : <ToolCallText text={text} />;
-}
 
-/** A task asks with the step `decide` when its coder has changed nothing, or cannot go on. */
-const mayHaveReport = (item: Approval): boolean =>
-  runOf(item) !== undefined && isRecord(item.approval.details) && item.approval.details["step"] === "decide";
 
-function LoadedReports({ id }: { id: string }): VNode {
-  const { data, error } = useModule(() => import("../review/reports.tsx"));
-  return data ? <data.ReportsOfQuestion id={id} /> : <Problem error={error} />;
-}
+
 
 export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
   return (
@@ -78,7 +61,7 @@ export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
 }
 
 export function ApprovalCard({ item }: { item: Approval }): VNode {
-  return isChange(item) ? <ChangeCard item={item} /> : <QuestionCard item={item} />;
+  return application?.isChange(item) === true ? <application.ChangeCard item={item} /> : <QuestionCard item={item} />;
 }
 
 export const sourceOf = ({ endpoint, approval: { source = "" } }: Approval): string =>
@@ -90,7 +73,7 @@ function AgentSubject({ item }: { item: Approval }): VNode | null {
   return subject ? <span> for {subject}</span> : null;
 }
 
-function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
+export function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
   const { approval, createdAt, deadline } = item;
   const run = runOf(item);
   return (
@@ -111,51 +94,7 @@ function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
   );
 }
 
-/** A change in one line. Its results are those of the run's steps, whatever its question says. */
-export function ChangeLine({ item }: { item: Approval }): VNode {
-  const { data: review } = useQuery("review", { id: item.id }, []);
-  const { prompt } = item.approval;
-  const parts = [
-    review?.message && review.subject,
-    (review?.message ?? prompt).split("\n", 1)[0],
-    review && `Tests: ${review.tests.title.toLowerCase()}`,
-    review && `Reviewer: ${review.verdict.title.toLowerCase()}`,
-    review && review.warnings.length > 0 && `Warnings: ${review.warnings.length}`,
-    CHANGE_SUMMARY.exec(prompt)?.[1],
-  ];
-  return <Revealed text={parts.filter(Boolean).join(" · ")} />;
-}
 
-function ChangeCard({ item }: { item: Approval }): VNode {
-  const { prompt } = item.approval;
-  const summary = CHANGE_SUMMARY.exec(prompt);
-  const { data: review } = useQuery("review", { id: item.id }, []);
-  const question = review?.question ?? prompt.slice(0, summary?.index);
-  return (
-    <div class="card stack approval">
-      <Origin item={item} kind="change" />
-      <div>
-        {review?.message && (
-          <h2>
-            <Revealed text={review.message.split("\n", 1).join("")} />
-          </h2>
-        )}
-        <p class="prompt">
-          <Revealed text={question} />
-        </p>
-      </div>
-      <div class="row">
-        {review && <span class={`badge ${review.tests.tone}`}>Tests: {review.tests.title.toLowerCase()}</span>}
-        {review && <span class={`badge ${review.verdict.tone}`}>Reviewer: {review.verdict.title.toLowerCase()}</span>}
-        {review && review.warnings.length > 0 && <span class="badge warn">Warnings: {review.warnings.length}</span>}
-        <span class="muted size">{summary?.[1]}</span>
-        <a class="button primary" href={pathOf("approvals", item.id)}>
-          Review change
-        </a>
-      </div>
-    </div>
-  );
-}
 
 function QuestionCard({ item }: { item: Approval }): VNode {
   const { endpoint, token, schema, approval } = item;
@@ -164,7 +103,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   const choices = choicesOf(item);
   const [hasNote, setHasNote] = useState(false);
   const isPermission = endpoint === "manager";
-  const ToolCall = approval.prompt.includes('\nFile "') ? ToolCallWithDiff : ToolCallText;
+  const ToolCall = application && approval.prompt.includes('\nFile "') ? application.ToolCall : ToolCallText;
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
   const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean, choice?: string): void => {
     const { form } = target as HTMLButtonElement;
@@ -184,7 +123,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   return (
     <form class="card stack approval" onSubmit={(event) => event.preventDefault()}>
       <Origin item={item} kind={isPermission ? "permission" : "checkpoint"} />
-      {mayHaveReport(item) && <LoadedReports id={item.id} />}
+      {application && <application.BeforeQuestion item={item} />}
       {isPermission ? (
         <ToolCall text={approval.prompt} />
       ) : (

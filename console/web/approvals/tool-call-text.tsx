@@ -1,7 +1,7 @@
 /** An agent's permission request as plain lines. */
 import type { VNode } from "preact";
-import { diffLines } from "../../../shared/changes/contract/diff-lines.ts";
-import { Revealed } from "../review/revealed.tsx";
+import { diffLines } from "../../../shared/core/contract/diff-lines.ts";
+import { Revealed } from "../ui/revealed.tsx";
 
 export function ToolCallText({ text }: { text: string }): VNode {
   return (

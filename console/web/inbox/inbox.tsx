@@ -5,7 +5,7 @@ import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { ConcernRow } from "./group.ts";
-import { ChangeLine, isChange, runOf, sourceOf } from "../approvals/approvals.tsx";
+import { runOf, sourceOf } from "../approvals/approvals.tsx";
 import { useActivity } from "../conversations/activity.ts";
 import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
 import type { Unread } from "../conversations/unread.ts";
@@ -15,6 +15,7 @@ import { pathOf } from "../data/router.ts";
 import { SearchBox } from "../search/search.tsx";
 import { Badge, Empty, Header, ProblemBadge, useNow } from "../ui/elements.tsx";
 import { clock, duration } from "../ui/format.ts";
+import { application } from "../extension.ts";
 import { useAttention } from "./attention.tsx";
 import { Item, counted } from "./item.tsx";
 import { StartBox } from "./start-box.tsx";
@@ -116,12 +117,12 @@ function ApprovalItem({ item }: { item: Approval }): VNode {
       title={runOf(item)?.workflow ?? sourceOf(item)}
       badge={
         <span class="badge warn">
-          {endpoint === "manager" ? "permission" : isChange(item) ? "change" : "checkpoint"}
+          {endpoint === "manager" ? "permission" : application?.isChange(item) === true ? "change" : "checkpoint"}
         </span>
       }
       time={hasDeadline(deadline) ? due : "no deadline"}
     >
-      {isChange(item) ? <ChangeLine item={item} /> : keepStart(approval.prompt, 300)}
+      {application?.isChange(item) === true ? <application.ChangeLine item={item} /> : keepStart(approval.prompt, 300)}
     </Item>
   );
 }

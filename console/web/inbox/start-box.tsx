@@ -5,15 +5,15 @@ import type { Me } from "../data/api.ts";
 import { NewThread, OpenThread, useOpenThread } from "../requests/ask-box.tsx";
 import { useRoles } from "../requests/roles.ts";
 import { threadPath } from "../requests/threads.ts";
-import { TaskBoxIn, useTaskPlace } from "../review/task-box.tsx";
 import "../styles/ask.css";
 import { Choices } from "../ui/elements.tsx";
+import { application } from "../extension.ts";
 
 const MODES = { ask: "Ask the team", task: "Start a coding task" };
 
 export function StartBox({ me }: { me: Me }): VNode | null {
   const roles = useRoles(me);
-  const place = useTaskPlace(me);
+  const place = application ? application.useStartPlace(me) : null;
   const thread = useOpenThread();
   const [chosen, choose] = useState<string>();
   if (roles === undefined || place === undefined) return null;
@@ -25,7 +25,7 @@ export function StartBox({ me }: { me: Me }): VNode | null {
       {canAsk && canStartTask && <Choices label="What to do" options={MODES} value={mode} onChange={choose} />}
       {mode === "task" ? (
         // A role that appears while the user types must not replace the form.
-        <div onInput={() => choose("task")}>{place && <TaskBoxIn place={place} />}</div>
+        <div onInput={() => choose("task")}>{place && application && <application.StartForm place={place} />}</div>
       ) : thread === undefined ? (
         <NewThread roles={roles} />
       ) : (

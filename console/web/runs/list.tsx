@@ -6,9 +6,9 @@ import type { RunStatus } from "../../server/runs/status.ts";
 import type { Me } from "../data/api.ts";
 import { type Topic, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
-import { TaskBox } from "../review/task-box.tsx";
 import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "../ui/elements.tsx";
 import { clock, duration, shortId } from "../ui/format.ts";
+import { application } from "../extension.ts";
 import { Schedules } from "./schedules.tsx";
 import { StartRun } from "./start.tsx";
 import { costText, stateText, waitText } from "./text.ts";
@@ -61,7 +61,7 @@ function Runs({ me }: { me: Me }): VNode {
   };
   return (
     <>
-      <TaskBox me={me} />
+      <StartForm me={me} />
       <div class="row">
         <Search label="Filter by task or name" value={name} onChange={fromFirstPage(setName)} />
         <Choices label="State" options={FILTERS} value={state} onChange={fromFirstPage(setState)} />
@@ -141,4 +141,9 @@ function Detail({ run, me }: { run: RunStatus; me: Me }): VNode | null {
     forkedFrom && `Fork of ${forkedFrom.run}`,
   ].find(Boolean);
   return text ? <div title={text}>{text}</div> : null;
+}
+
+function StartForm({ me }: { me: Me }): VNode | null {
+  const place = application?.useStartPlace(me);
+  return place && application ? <application.StartForm place={place} /> : null;
 }

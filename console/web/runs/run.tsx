@@ -2,13 +2,9 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
-import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { REVIEW_WORKFLOW, isTaskRun } from "../../../shared/changes/contract/task.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
-import type { Outcome } from "../../server/runs/outcome.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
-import { useModule } from "../approvals/on-demand.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useAction, useLive, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
@@ -36,6 +32,8 @@ import { type Row, type Steps, useSteps, withFailure } from "./steps.ts";
 import { costText, stateText, waitText } from "./text.ts";
 import { Timeline } from "./timeline.tsx";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import type { Outcome } from "../../server/extension.ts";
+import { application } from "../extension.ts";
 
 const TABS = { "": "Timeline", data: "Input and output", source: "Source", log: "Log" };
 const MAX_APPROVALS = 3;
@@ -62,8 +60,7 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   const isActive = state === "running" || state === "waiting";
   const outcome = useLive(`${runId} ${run.endedAt}`, () => call("runOutcome", { runId }), []);
   const { task = run.task, landing, isDeclined } = outcome.data ?? {};
-  const isReview = run.name === REVIEW_WORKFLOW;
-  const hasStages = isTaskRun(run) || isReview || run.name === PLAN_WORKFLOW;
+  const hasStages = application?.hasStages(run) === true;
   // A run also waits while its agents work, but the badge of a task should say so only if the user is needed.
   const isWorking = hasStages && state === "waiting" && approvals.length === 0 && error === undefined;
   const tabs = <Tabs run={run} steps={steps} program={program} />;
@@ -89,30 +86,18 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
           <ApprovalCard key={item.id} item={item} />
         ))}
         {approvals.length > MAX_APPROVALS && <a href="/approvals">{approvals.length - MAX_APPROVALS} more to answer</a>}
-        {run.name === PLAN_WORKFLOW && <LoadedBoard run={run} />}
-        {run.name !== PLAN_WORKFLOW && isActive && approvals.length === 0 && (
+        {application?.showsWaits(run) !== true && isActive && approvals.length === 0 && (
           <Waits runId={runId} onlyForUser={hasStages} />
         )}
-        {isReview && state === "completed" && <LoadedReview runId={runId} />}
-        {hasStages && <LoadedStages runId={runId} />}
+        {application && <application.RunDetails run={run} />}
         {hasStages ? <Folded>{tabs}</Folded> : tabs}
       </div>
     </>
   );
 }
 
-function LoadedBoard({ run }: { run: Run }): VNode {
-  return <Loaded live={useModule(() => import("./board.tsx"))}>{({ Board }) => <Board run={run} />}</Loaded>;
-}
 
-function LoadedReview({ runId }: { runId: string }): VNode {
-  const live = useModule(() => import("../review/finished-review.tsx"));
-  return <Loaded live={live}>{({ FinishedReview }) => <FinishedReview runId={runId} />}</Loaded>;
-}
 
-function LoadedStages({ runId }: { runId: string }): VNode {
-  return <Loaded live={useModule(() => import("./stages.tsx"))}>{({ Stages }) => <Stages runId={runId} />}</Loaded>;
-}
 
 /** It starts open if the address selects something in it. */
 function Folded({ children }: Parent): VNode {

@@ -20,9 +20,9 @@ import { type WithSession, parseBearer } from "../sessions.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { ignoreNotFound } from "../tasks/task-store.ts";
 import { findSnapshot } from "../tasks/tasks.ts";
-import { CallBody } from "./call-body.ts";
-import { cardOf, legacyCardOf } from "./card.ts";
-import { INTERRUPTED, answerCall, sendJson } from "./json-rpc.ts";
+import { CallBody } from "../json-rpc/call-body.ts";
+import { cardOf, legacyCardOf } from "../tasks/card.ts";
+import { INTERRUPTED, answerCall, sendJson } from "../json-rpc/answer.ts";
 import type { CallLimits } from "./limits.ts";
 
 const STATUSES = {

@@ -13,7 +13,7 @@ import { onSavedPort } from "../../../shared/daemon/http/saved-port.ts";
 import { MAX_CONNECTIONS, httpServer } from "../../../shared/daemon/http/server.ts";
 import type { A2aSettings } from "../config.ts";
 import type { A2aTelemetry } from "../telemetry.ts";
-import { INTERRUPTED } from "./json-rpc.ts";
+import { INTERRUPTED } from "../json-rpc/answer.ts";
 import { type Site, refuse, serveSite } from "./routes.ts";
 
 export type ServerOptions = {

@@ -4,7 +4,7 @@ import { pause, unlessAborted, waitAtMost } from "../../../shared/core/async/wai
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { TRANSIENT_ERRORS } from "../../../shared/endpoints/client/retry.ts";
 import { MAX_WAIT_SECONDS } from "../../../shared/mcp/wait-limit.ts";
-import { refusalOf } from "../http/json-rpc.ts";
+import { refusalOf } from "../json-rpc/answer.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { waitForResult } from "../tasks/follow.ts";
 import { admitMessage } from "../tasks/operations.ts";

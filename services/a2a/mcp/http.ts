@@ -16,7 +16,7 @@ import { MCP_PATH, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { systemCode } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { type Call, HEARTBEAT_MS, sendJson } from "../http/json-rpc.ts";
+import { type Call, HEARTBEAT_MS, sendJson } from "../json-rpc/answer.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { ask } from "./ask.ts";
 import { serverOf } from "./server.ts";

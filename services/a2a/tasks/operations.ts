@@ -7,7 +7,7 @@ import {
   UnsupportedOperationError,
 } from "@a2a-js/sdk/errors";
 import type { A2ARequestHandler } from "@a2a-js/sdk/server";
-import { cardOf, modesOf } from "../http/card.ts";
+import { cardOf, modesOf } from "./card.ts";
 import type { CallContext } from "./context.ts";
 import { concludingUpdates, updatesAfter, waitForResult } from "./follow.ts";
 import { listTasks } from "./list.ts";

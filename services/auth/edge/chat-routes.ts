@@ -26,6 +26,7 @@ import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { Chat } from "../authority/chat/chat.ts";
+import type { ChatEvent } from "../telemetry/chat.ts";
 import type { ConnectLimits } from "./connect-limits.ts";
 import { invalidRequest } from "./exchange-request.ts";
 import type { HttpRoute } from "./http.ts";
@@ -55,14 +56,6 @@ export type ChatRouteOptions = {
   readonly onEvent: (event: ChatEvent) => void;
 };
 
-/** `result` is `ok` or one of a fixed set of rejection reasons. `proof-*` reasons concern the ID token. */
-export type ChatEvent = {
-  readonly route: ChatSessionPath;
-  readonly result: string;
-  readonly principal?: string;
-  readonly milliseconds: number;
-  readonly cause?: unknown;
-};
 
 /** Concurrent requests. A low limit is enough because each owner's sessions are opened one at a time. */
 const DEFAULT_MAX_CHATS = 64;

@@ -1,8 +1,8 @@
 /** Metrics and logs for chat sessions. Their events contain no secrets. */
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
-import type { ChatEvent } from "../edge/chat-routes.ts";
 import type { SweepEvent } from "../authority/chat/sweep.ts";
 import type { LogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
+import type { ChatSessionPath } from "../../../shared/identity/contract/chat-sessions.ts";
 
 export type ChatTelemetry = {
   readonly onChat: (event: ChatEvent) => void;
@@ -40,3 +40,12 @@ export function chatTelemetry(
     },
   });
 }
+
+/** `result` is `ok` or one of a fixed set of rejection reasons. `proof-*` reasons concern the ID token. */
+export type ChatEvent = {
+  readonly route: ChatSessionPath;
+  readonly result: string;
+  readonly principal?: string;
+  readonly milliseconds: number;
+  readonly cause?: unknown;
+};

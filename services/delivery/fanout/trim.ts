@@ -20,7 +20,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { type InboxCopies, inboxesLargerThan } from "../../../shared/messaging/server/backlogs.ts";
 import { settledSeq } from "../../../shared/messaging/server/inbox-state.ts";
-import type { CopyTelemetry } from "../telemetry/copies.ts";
+import type { CopyTelemetry } from "./copy-telemetry.ts";
 
 const INTERVAL_MS = 60_000;
 /** How many of a member's handled copies stay, because `cotal trace` confirms a post by its copy. */

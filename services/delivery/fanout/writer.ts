@@ -27,7 +27,7 @@ import { createCopyLimitReader } from "./limit.ts";
 import { type MembershipDeps, changeMemberships, hasChanges } from "./membership.ts";
 import { createRowWriter } from "./member-store.ts";
 import { type PresenceCache, createPresenceCache, mentionTargets } from "./mentions.ts";
-import { readPosts } from "./posts.ts";
+import { readPosts } from "../posts.ts";
 import { type MarkerSaver, createMarkerSaver } from "./saved-marker.ts";
 import { type CopySweepDeps, sweep } from "./sweep.ts";
 import type { MemberCache } from "./member-cache.ts";

@@ -8,7 +8,7 @@ import type { Mediator } from "../mediator/dependencies.ts";
 import type { ReadCallerLimits } from "../requests/role-limits.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
 import { readFile } from "./read.ts";
-import { type FileLimits, FileStore } from "./store.ts";
+import { type FileLimits, FileStore } from "../file-store/store.ts";
 import { createFileSweep, fileUsage, uploadIdleSeconds } from "./sweep.ts";
 import { writeFile } from "./write.ts";
 

@@ -12,7 +12,7 @@ import type { FileReadAnswer, FileReadArgs } from "../../../shared/messaging/con
 import type { Destination } from "../../../shared/messaging/contract/recipients-shapes.ts";
 import type { AclReader, ReadAcl } from "../mediator/read-list.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
-import type { FileStore } from "./store.ts";
+import type { FileStore } from "../file-store/store.ts";
 
 export type ReadDeps = {
   readonly store: FileStore;

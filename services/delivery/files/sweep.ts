@@ -9,8 +9,8 @@ import { decodeFileRecord, fileOfChunks } from "../../../shared/messaging/contra
 import { FILE_CHUNK_BYTES, type FileUsage } from "../../../shared/messaging/contract/files.ts";
 import { countConnectionChanges } from "../connection-count.ts";
 import { createLookup } from "../requests/lookup/lookup.ts";
-import type { FileLimits } from "./store.ts";
-import { isInThread } from "./threads.ts";
+import type { FileLimits } from "../file-store/store.ts";
+import { isInThread } from "../file-store/threads.ts";
 import { createUnreadCheck } from "./unread.ts";
 import type { WriteDeps } from "./write.ts";
 

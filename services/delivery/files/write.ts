@@ -32,7 +32,7 @@ import {
 } from "../../../shared/messaging/contract/files.ts";
 import type { ReadCallerLimits } from "../requests/role-limits.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
-import type { FileLimits, FileStore } from "./store.ts";
+import type { FileLimits, FileStore } from "../file-store/store.ts";
 
 export type WriteDeps = {
   readonly store: FileStore;

@@ -11,7 +11,7 @@
  */
 import type { StoredEntry } from "../../../shared/core/broker/storage/reads.ts";
 import { REPORT_INTERVAL_MS } from "../../../shared/messaging/contract/handled.ts";
-import type { Posts } from "../fanout/posts.ts";
+import type { Posts } from "../posts.ts";
 
 export const COPY_DELAY_MS = REPORT_INTERVAL_MS + 500;
 /** The time between reads while posts are delayed. Joins and leaves wait for the next read. */

@@ -24,7 +24,7 @@ import {
 } from "../../../shared/requests/contract/requests.ts";
 import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import { type RequestRow } from "../../../shared/requests/rows.ts";
-import { linkRequestFiles } from "../files/threads.ts";
+import { linkRequestFiles } from "../file-store/threads.ts";
 import type { Changed } from "./apply.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest, readRequestByRef, writeRequest } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";

@@ -1,7 +1,7 @@
 /** Finds out whether a request has ended: by an answer, its deadline, its ancestors or the retirement of a party. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
-import { linkAnswerFiles } from "../files/threads.ts";
+import { linkAnswerFiles } from "../file-store/threads.ts";
 import { apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { currentLifecycle, exists, senderExists } from "./lifecycles.ts";

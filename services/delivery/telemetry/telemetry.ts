@@ -4,7 +4,7 @@ import type { AnycastEvent } from "../anycast/anycast.ts";
 import type { KickEvent } from "../connections/checker.ts";
 import type { GroupEvent } from "../fanout/groups.ts";
 import { anycastTelemetry } from "./anycast.ts";
-import { copyTelemetry } from "./copies.ts";
+import { copyTelemetry } from "../fanout/copy-telemetry.ts";
 import { feedTelemetry } from "./feed.ts";
 import { groupTelemetry } from "./groups.ts";
 import { requestTelemetry } from "./requests.ts";

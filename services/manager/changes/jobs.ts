@@ -14,7 +14,8 @@ import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contr
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
-import { JobOutcome, WAIT_MS } from "../host-api.ts";
+import { WAIT_MS } from "../host-api.ts";
+import { JobOutcome } from "./host-api.ts";
 
 /** How long an outcome is stored, and the least time that a restarted manager leaves for its goal to collect it. */
 const RETENTION_MS = 7 * 86_400_000;

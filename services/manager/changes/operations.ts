@@ -8,13 +8,11 @@ import {
   type WorktreeRef,
 } from "../../../shared/changes/contract/workspace.ts";
 import { isIssueOf } from "../../../shared/changes/forge/forge.ts";
-import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
+import { repositoryName } from "../../../shared/workflows/contract/repository-names.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
-import { noWorktreeError } from "../errors.ts";
-import { type HostApi, type JobOutcome, type JobRequest, worktreeOf } from "../host-api.ts";
-import type { HostContext } from "../host/context.ts";
+import type { HostApi } from "../host-api.ts";
 import { EXPIRY_MS, SAMPLE_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hasPassed } from "./evidence/check.ts";
 import { commandDirectory } from "./worktrees/checkouts.ts";
@@ -29,7 +27,7 @@ import { tryTests } from "./evidence/try-tests.ts";
 import type { Job } from "./jobs.ts";
 import { land } from "./landing/land.ts";
 import { readProgress } from "./worktrees/progress.ts";
-import type { Worktree, WorktreeRecord } from "./worktrees/records.ts";
+import type { WorktreeRecord } from "./worktrees/records.ts";
 import { teardownSweep } from "./worktrees/resources/sweep.ts";
 import { expireWorktrees } from "./worktrees/expiry.ts";
 import { sizeMeter } from "./worktrees/sizes.ts";
@@ -37,14 +35,19 @@ import type { Creator } from "./worktrees/worktrees.ts";
 import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { personaDirectory } from "../personas/defined.ts";
 import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import type { Worktree } from "../host/worktrees.ts";
 import { unlessOutage } from "./waits/outage.ts";
+import { noWorktreeError, type JobOutcome, type JobRequest, worktreeOf } from "./host-api.ts";
+import type { WorkspaceContext } from "./context.ts";
+import type { Telemetry } from "./telemetry.ts";
 
 type Context = Pick<
-  HostContext,
-  "worktrees" | "jobs" | "waits" | "workspace" | "users" | "executor" | "telemetry" | "closing" | "log"
+  WorkspaceContext,
+  "worktrees" | "jobs" | "waits" | "workspace" | "users" | "executor" | "closing" | "log"
 > & {
-  readonly catalog: Pick<HostContext["catalog"], "load">;
-  readonly state: Pick<HostContext["state"], "hasRunEnded">;
+  readonly telemetry: Telemetry;
+  readonly catalog: Pick<WorkspaceContext["catalog"], "load">;
+  readonly state: Pick<WorkspaceContext["state"], "hasRunEnded">;
 };
 type Operations = Pick<
   HostApi,

@@ -23,7 +23,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
-import { Worktree } from "../changes/worktrees/records.ts";
+import { Worktree } from "./worktrees.ts";
 
 const MAX_ENDED = 100;
 

@@ -35,7 +35,8 @@ export type HostedAgents = {
 const SHUTDOWN_WRITE_MS = 1000;
 const MAX_NAME_LENGTH = 64;
 
-export function hostAgents(context: HostContext): HostedAgents {
+/** `beforeRecovery` is called before any stored agent starts or ends. */
+export function hostAgents(context: HostContext, beforeRecovery?: (agents: HostedAgents) => void): HostedAgents {
   const { files } = context;
   const agents = new Map<string, Agent>();
   const unsettled = new Map(files.ended().map(({ agentId, goal }) => [agentId, goal]));
@@ -69,7 +70,6 @@ export function hostAgents(context: HostContext): HostedAgents {
   const hosted: HostedAgents = {
     slots: new Slots({
       ...context,
-      data: context.worktrees.tools.data,
       occupants: () => [...hosted.all().map(occupantOf), ...admitting],
       hasRunEnded: context.state.hasRunEnded,
     }),
@@ -95,12 +95,7 @@ export function hostAgents(context: HostContext): HostedAgents {
       await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)));
     },
   };
-  context.worktrees.hasAgent = (path) =>
-    hosted
-      .all()
-      .some(
-        ({ record, process }) => record.worktree?.path === path && (record.end === undefined || process !== undefined),
-      );
+  beforeRecovery?.(hosted);
   for (const record of files.readAll()) start(new Agent(context, record));
   return hosted;
 }

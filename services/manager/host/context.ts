@@ -1,6 +1,5 @@
 /** What the code that hosts agents depends on. */
 import { join, resolve } from "node:path";
-import { defaultWorktreeRoot, visibleWorktreeRoot } from "../../../shared/changes/worktrees/folder.ts";
 import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
 import type { CheckpointRequest, Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -15,20 +14,18 @@ import type { Telemetry } from "../telemetry.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { UsageLimits } from "./usage-limits.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
-import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
-import type { ForgeSettings } from "../changes/forge/settings.ts";
-import type { Jobs } from "../changes/jobs.ts";
-import { type WorkspaceSettings, openWorkspace } from "../changes/open.ts";
-import type { Waits } from "../changes/waits/waits.ts";
-import type { Worktrees } from "../changes/worktrees/worktrees.ts";
+import { type Staging, UPLOADS, openStaging } from "./staging.ts";
 import type { SandboxPlace } from "../sandbox/place.ts";
 import { type ReadVariables, type VariableSettings, spaceVariables } from "../variables.ts";
+import { type AgentWorktrees, NO_WORKTREES } from "./worktrees.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
   /** The token exchange's URL, or the file in which the auth service records it. */
   readonly exchange: string;
   readonly workspace: string;
+  /** The manager's data directory. */
+  readonly data: string;
   /** The most agents that this manager runs in the space. */
   readonly capacity: number;
   /** See `../config.ts`. A remote manager has the defaults. */
@@ -50,9 +47,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly users: AgentUsers | undefined;
   /** The directories that a sandbox must protect. */
   readonly place: SandboxPlace;
-  readonly worktrees: Worktrees;
-  readonly jobs: Jobs;
-  readonly waits: Waits;
+  readonly agentWorktrees: AgentWorktrees;
   readonly usageLimits: UsageLimits;
   readonly state: HostState;
   /** Finds personas. */
@@ -76,23 +71,19 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
 /** See `../config.ts`. */
 export type HostSettings = Pick<
   HostContext,
-  "exchange" | "workspace" | "capacity" | "environment" | "keepAwake" | "standbySeconds" | "keepFailedSeconds"
+  "exchange" | "workspace" | "data" | "capacity" | "environment" | "keepAwake" | "standbySeconds" | "keepFailedSeconds"
 > &
-  ForgeSettings &
   VariableSettings & {
-    readonly data: string;
     readonly personas: string;
     readonly teamPersonas?: string | undefined;
-    readonly acceptedGitSettings?: string | undefined;
-    readonly isolation?: "all" | "untrusted" | undefined;
     readonly homes?: string | undefined;
     readonly worktreeRoot?: string | undefined;
-    readonly minFreeMib?: number | undefined;
   };
 
 /** The dependencies that the store and the other daemons provide. */
 export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "unread" | "despawnChildren">;
 
+/** Its agents can have no worktrees until `openHost` has added the application's. */
 export function hostContext(
   settings: HostSettings,
   rest: Omit<
@@ -105,9 +96,7 @@ export function hostContext(
     | "uploads"
     | "users"
     | "place"
-    | "worktrees"
-    | "jobs"
-    | "waits"
+    | "agentWorktrees"
     | "catalog"
   >,
 ): HostContext {
@@ -124,19 +113,8 @@ export function hostContext(
     uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,
     usageLimits: new UsageLimits(),
-    place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
-    ...openWorkspace({ ...settings, ...rest, users, variables, ...worktreeRootsOf(settings) }),
+    place: { data, personas, workspace: settings.workspace },
+    agentWorktrees: NO_WORKTREES,
     catalog: createCatalog(personaFolders, rest.state, { ...settings, variables }),
   };
-}
-
-function worktreeRootsOf({
-  worktreeRoot,
-  homes,
-}: HostSettings): Pick<WorkspaceSettings, "worktreeRoot" | "visibleRoot"> {
-  if (worktreeRoot !== undefined) return { worktreeRoot };
-  if (homes === undefined)
-    return { worktreeRoot: defaultWorktreeRoot(process.env), visibleRoot: visibleWorktreeRoot(process.env) };
-  // Git and the agents run as other users, who cannot enter the manager's home.
-  return { worktreeRoot: resolve(homes, "../.worktrees") };
 }

@@ -1,17 +1,12 @@
 /** Implements `host-api.ts` for the agents on this manager. */
 import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { channelPattern } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
-import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
+import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS, type AddedHostApi } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import { type TranscriptRange, readTranscript, withoutTags } from "../runner/transcript.ts";
-import { rootProblems } from "../changes/worktrees/checkouts.ts";
-import { hasUndecidedTeardown } from "../changes/worktrees/resources/teardown-policy.ts";
-import { MAX_PROBLEMS } from "../changes/processes/commands.ts";
-import { workspaceOperations } from "../changes/operations.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
@@ -19,56 +14,37 @@ import type { HostContext } from "./context.ts";
 import { beginDrain } from "./drain.ts";
 import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
-import type { AssignmentHosting } from "../assignments/hosting.ts";
-import { queueWaits, slotOperations } from "./slot-operations.ts";
+import { slotOperations } from "./slot-operations.ts";
 import { AutomaticStandby } from "./run-agents/automatic-standby.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { endStandby, enterStandby, holdingSlots, requestWake } from "./standby.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
-import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
-import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
-import { isWithin } from "../../../shared/core/paths.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { eraseWork } from "./erase.ts";
 import { beginUpdate, planUpdate } from "./update.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
 
-/** A remote manager has no `assignments`, because its runs never move. */
-export function hostOperations(
-  context: HostContext,
-  agents: HostedAgents,
-  assignments?: AssignmentHosting,
-): Omit<HostApi, "attach"> {
+/** What the application adds to a manager that hosts agents. */
+export type AddedHosting = {
+  readonly operations: AddedHostApi;
+  /** Further fields of the manager's status. */
+  readonly status: () => Promise<Partial<ManagerInfo>>;
+};
+
+export function hostOperations(context: HostContext, agents: HostedAgents, added?: AddedHosting): Omit<HostApi, "attach"> {
   const infos = (withEnded = false): AgentInfo[] => [
     ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
     ...agents.all().map((agent) => agent.info()),
   ];
   const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
-  keepAwakeDuringWork(context, () => context.jobs.isWorking() || infos().some(needsMachineAwake));
+  keepAwakeDuringWork(context, () => context.agentWorktrees.isWorking() || infos().some(needsMachineAwake));
   const automaticStandby = new AutomaticStandby(context, agents);
   automaticStandby.start();
-  const workspace = workspaceOperations(
-    context,
-    (run) => hasAgentOf(run) || agents.slots.has(run),
-    (run) => workspaceSandbox(context, agents, run),
-    assignments && ((...step) => assignments.performStep(...step)),
-  );
   return {
-    ...workspace,
+    ...(added?.operations as AddedHostApi),
     ...slotOperations(context, agents),
-    prepareRun: (args) => assignments?.prepareRun(args) ?? true,
-    saveTurn: (args) => assignments?.saveTurn(args) ?? true,
-    removeWorktree: async (args) => {
-      const removed = await workspace.removeWorktree(args);
-      await assignments?.saveRemoval(args);
-      return removed;
-    },
-    progress: async (args) => {
-      const progress = await workspace.progress(args);
-      const waits = [...(progress.waits ?? []), ...queueWaits(agents, args), ...(assignments?.problems(args) ?? [])];
-      return waits.length === 0 ? progress : { ...progress, waits };
-    },
     offer: async (goal) => {
       // This throws if this manager cannot run the persona.
       const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
@@ -128,34 +104,19 @@ export function hostOperations(
       (await readyRunner(running(agents, agentId))).call("turn-yield", { ended }),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
     status: async () => {
-      const isolationProblems = (await context.worktrees.tools.clones?.problems()) ?? [];
-      const [queuedTasks, takeoverProblems] = [agents.slots.queued().length, assignments?.problems() ?? []];
+      const addedFields = await added?.status();
+      const queuedTasks = agents.slots.queued().length;
       // The agents of failed runs give way to a spawn, so they do not make the manager full.
       const occupying = holdingSlots(agents.all()).filter(({ givesWay }) => !givesWay);
       return {
         ...summarise(context, occupying.length, infos(true)),
         ...(queuedTasks > 0 && { queuedTasks }),
-        ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
-        ...(isolationProblems.length > 0 && { isolationProblems }),
+        ...addedFields,
       };
     },
   };
 }
 
-/** A command in the workspace is confined while a sandboxed agent can write there, and for the rest of its run. */
-function workspaceSandbox(
-  { workspace, files }: HostContext,
-  agents: HostedAgents,
-  run?: string,
-): SandboxLimits | undefined {
-  const root = realPath(workspace);
-  const overlaps = (path: string): boolean => isWithin(root, path) || isWithin(path, root);
-  const present = agents.all().filter(({ record }) => record.worktree === undefined && overlaps(realPath(record.cwd)));
-  const ended = files
-    .ended()
-    .filter(({ info }) => run !== undefined && info.run === run && info.worktree === undefined);
-  return strictest(...present.map(({ record }) => sandboxOf(record.persona)), ...ended.map(({ info }) => info.sandbox));
-}
 
 function find(agents: HostedAgents, agentId: string): Found | null {
   const info = agents.get(agentId)?.info() ?? agents.ended(agentId)?.info;
@@ -210,15 +171,11 @@ async function launch(agents: HostedAgents, goal: SpawnGoal): Promise<HostResult
   throw agentError("down", { code, message: reason, next: next ?? `read cotal logs ${ended.info.name}` });
 }
 
-/** Warns if the agent continues on a branch that lacks newer commits. */
 async function describeStarted(agent: Agent): Promise<AgentInfo> {
-  const { worktrees } = agent.context;
-  const record = agent.record.worktree && worktrees.records.get(agent.record.worktree.path);
-  // The agent has started, so a Git error must not fail the spawn.
-  const behind = record && (await worktrees.countBehind(record, `refs/heads/${record.branch}`).catch(() => 0));
+  const { worktree } = agent.record;
+  const warning = worktree && (await agent.context.agentWorktrees.warningFor(worktree));
   const info = agent.info();
-  if (record === undefined || behind === 0) return info;
-  const warning = `the branch ${record.branch} is ${behind} ${behind === 1 ? "commit" : "commits"} behind ${record.target}`;
+  if (warning === undefined) return info;
   return { ...info, detail: info.detail === undefined ? warning : `${info.detail}; ${warning}` };
 }
 
@@ -274,7 +231,7 @@ function logPage(log: readonly LogEntry[], { after, limit }: TranscriptRange): r
 }
 
 function summarise(
-  { executor, capacity, catalog, worktrees, waits }: HostContext,
+  { executor, capacity, catalog }: HostContext,
   agents: number,
   infos: readonly AgentInfo[],
 ): ManagerInfo {
@@ -282,12 +239,7 @@ function summarise(
   for (const { state, ended } of infos) {
     if (ended === undefined || Date.now() - ended.at < HOUR_MS) states[state] = (states[state] ?? 0) + 1;
   }
-  const { remotes, teardowns, commands } = worktrees.tools;
-  const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
-  const { repository } = remotes.settings;
-  const forgeProblems = [...remotes.problems.values(), waits.forgeProblems()].flat();
   const longToolCalls = infos.filter(({ longToolCall }) => longToolCall !== undefined).length;
-  const diskProblems = [...waits.disk().problems];
   return {
     instanceId: executor.instanceId,
     capacity,
@@ -296,10 +248,5 @@ function summarise(
     ...(longToolCalls > 0 && { longToolCalls }),
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
-    ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
-    ...(hasUndecidedTeardown(worktrees.tools) && { skipsTeardown: true }),
-    ...(repository !== undefined && { pushes: true, repository: repositoryName(repository) }),
-    ...(forgeProblems.length > 0 && { forgeProblems }),
-    ...(diskProblems.length > 0 && { diskProblems }),
   };
 }

@@ -1,24 +1,17 @@
 /** Starts, adopts and stops an agent's runner. */
-import { join, relative } from "node:path";
 import { actorOf } from "../../../shared/agents/contract/substitute-actor.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
-import { type Launch, RUNNER_EVENTS } from "../runner/control/protocol.ts";
+import { RUNNER_EVENTS } from "../runner/control/protocol.ts";
 import { writeAccess } from "../runner/files.ts";
-import { settingsOf } from "../changes/worktrees/environment.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
 import { relayPermissionRequests } from "./approvals.ts";
 import { currentPersona, fallbackLaunch } from "./fallback.ts";
 import { switchWhenQuotaEnds } from "./fallback-switch.ts";
 import { usesBaseInstructions } from "../../../shared/agents/programs/presets/preset.ts";
-import { commitSource } from "../runner/instructions/sources.ts";
 import { installTranscript } from "../runner/resume.ts";
-import { cloneIdOf } from "../changes/isolation/ownership.ts";
-import { reviewerCopyOf, reviewingPersona } from "../changes/isolation/reviewer-copy.ts";
-import type { WorktreeRecord } from "../changes/worktrees/records.ts";
-import type { SandboxedCheckout } from "../sandbox/repository.ts";
-import type { AgentRecord } from "./agent-files.ts";
+import type { Workplace } from "./worktrees.ts";
 
 /** A failed start fails a whole run, so its agents get longer than one that a person is waiting for. */
 const RUN_TIMINGS = { startMs: 600_000 };
@@ -50,14 +43,11 @@ export async function startProcess(agent: Agent): Promise<void> {
     installTranscript(agent.directory, transcripts.read(owner, goal.args.resume));
   }
   agent.save({ launches: launches + 1 });
-  const record = agent.record.worktree && agent.context.worktrees.records.get(agent.record.worktree.path);
-  const { persona, cwd, checkout, worktree } = workplaceOf(agent.record, record);
-  const user = agent.context.users?.acquire(agent.directory, checkout && cloneIdOf(checkout.path));
-  const place = { ...agent.context.place, checkout: checkout && { ...checkout, untrusted: record?.untrusted } };
+  const { persona, cwd, checkout, group, worktree, readBase } = workplaceOf(agent);
+  const user = agent.context.users?.acquire(agent.directory, group);
+  const place = { ...agent.context.place, checkout };
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
-  const { git } = agent.context.worktrees.tools;
-  const base =
-    record && usesBaseInstructions(persona) ? await commitSource(git, record.repository, record.start) : undefined;
+  const base = usesBaseInstructions(persona) ? await readBase?.() : undefined;
   const ofRun = goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true };
   const resumedBy = goal.args.resume === undefined ? undefined : dotForm(goal.caller.principal);
   const complete = { ...launch, ...ofRun, resumedBy, fresh: restart?.fresh };
@@ -67,20 +57,9 @@ export async function startProcess(agent: Agent): Promise<void> {
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });
 }
 
-type Workplace = Pick<Launch, "persona" | "cwd" | "worktree"> & { readonly checkout: SandboxedCheckout | undefined };
-
-/** The reviewer of someone else's code gets neither its directory nor its variables, such as a `PATH` that leads there. */
-function workplaceOf(agent: AgentRecord, record: WorktreeRecord | undefined): Workplace {
-  const persona = currentPersona(agent);
-  const path = record && reviewerCopyOf(record);
-  if (record === undefined || path === undefined)
-    return { persona, cwd: agent.cwd, checkout: agent.worktree, worktree: record && settingsOf(record) };
-  return {
-    persona: reviewingPersona(persona, record),
-    cwd: join(path, relative(record.path, agent.cwd)),
-    checkout: { repository: record.repository, path },
-    worktree: settingsOf({ ...record, path, variables: undefined, resources: undefined }),
-  };
+function workplaceOf({ context, record }: Agent): Workplace {
+  const [persona, { worktree, cwd }] = [currentPersona(record), record];
+  return worktree === undefined ? { persona, cwd } : context.agentWorktrees.workplaceOf(worktree, persona, cwd);
 }
 
 /**

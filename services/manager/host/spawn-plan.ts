@@ -20,7 +20,7 @@ import { missingVariablesError } from "./variables.ts";
 
 /** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
 export async function planSpawn(context: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
-  const { catalog, workspace, worktrees, transcripts, users } = context;
+  const { catalog, workspace, agentWorktrees: worktrees, transcripts, users } = context;
   const { env } = context.variables();
   const { args } = goal;
   const { owner } = goal.caller.principal;

@@ -206,7 +206,7 @@ async function launch(agent: Agent): Promise<void> {
   const { launches, worktree, persona, fallback, cwd } = agent.record;
   const personas = [persona, ...(fallback?.fallbacks.map((each) => each.persona) ?? [])];
   if (worktree !== undefined)
-    await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona), personas);
+    await agent.context.agentWorktrees.ensure(worktree, agent.record.goal, sandboxOf(persona), personas);
   checkLaunch(currentPersona(agent.record), cwd, agent.context.variables().env);
   const digest = credentialDigest(agent.context, agent.record);
   if (digest !== agent.record.credentialDigest) agent.save({ credentialDigest: digest });
@@ -277,7 +277,7 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await context.identities.retire(credentialOf(record));
   await withdrawStaleApprovals(agent);
   if (record.worktree !== undefined)
-    await context.worktrees.release(record.worktree).catch(warn("Could not remove a worktree"));
+    await context.agentWorktrees.release(record.worktree).catch(warn("Could not remove a worktree"));
   await advanceName(context, record, { state: "released" });
   if (context.closing.aborted) return;
   const { agentId, uids, goal } = record;

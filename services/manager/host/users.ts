@@ -30,7 +30,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { unlessFailing } from "../../../shared/core/files.ts";
 import type { OsUser } from "../runner/control/protocol.ts";
 import { killListed, killUser, removeTree } from "./leftovers.ts";
-import { type IdRange, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
+import { type IdRange, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "../user-ids.ts";
 import { removeTemporaryFiles, setTemporaryFilesAside } from "./temporary-files.ts";
 
 const SLOTS = idsOf(WORKSPACE_UIDS);

@@ -22,7 +22,7 @@ import { agentError, shuttingDownError } from "../errors.ts";
 import type { HostApi } from "../host-api.ts";
 import { type HostedAgents, hostAgents } from "../host/agents.ts";
 import { retireAndReleaseName, agentIdOf } from "../host/claims.ts";
-import { type HostContext, type HostSettings, hostContext } from "../host/context.ts";
+import type { HostContext, HostSettings } from "../host/context.ts";
 import { REPAIR_MS, repeatMaintenance } from "../host/maintenance.ts";
 import { hostOperations } from "../host/operations.ts";
 import { RELAY_OPERATIONS, type Relay, type RelayOperation, type RelayResult } from "../relay/api.ts";
@@ -30,6 +30,8 @@ import { relayedServices, relayedSessions } from "../relay/client.ts";
 import { NO_TELEMETRY } from "../telemetry.ts";
 import type { LinkOptions } from "./link.ts";
 import { activateOnDemand } from "../host/activator.ts";
+import { APPLICATION } from "../application.ts";
+import { openHost } from "../extension.ts";
 
 export type HostingOptions = Pick<LinkOptions, "broker"> & {
   readonly space: string;
@@ -99,7 +101,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
       return current.relay(operation, args);
     throw notExecuted(ErrorCode.Unavailable, "the manager is degraded", "see cotal manager list");
   };
-  const context = hostContext(settings, {
+  const { context, watchAgents, start } = openHost(APPLICATION?.(undefined)(space), settings, {
     ...relayedServices(relay, closing.signal),
     ...broker,
     space,
@@ -112,7 +114,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
       return () => void presence.off(presenceOf(dotForm(who)), listener);
     },
   });
-  const agents = hostAgents(context);
+  const agents = hostAgents(context, watchAgents);
   const { attach, closed } = attachOperation(
     (login) => openConnection({ ...broker, ...login }),
     agents,
@@ -125,7 +127,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
     if (problem() === undefined) await tidyUp(context, agents, relay);
   });
   return {
-    operations: withDegradedState({ ...hostOperations(context, agents), attach }, agents, problem),
+    operations: withDegradedState({ ...hostOperations(context, agents, start(agents)), attach }, agents, problem),
     use,
     close: async (processes) => {
       closing.abort(shuttingDownError());

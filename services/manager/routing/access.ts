@@ -25,6 +25,7 @@ import type { Fleet } from "./fleet.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { AgentRegrantArgs } from "../../../shared/identity/contract/managed-identities.ts";
+import type { RunManagers } from "./run-managers.ts";
 
 export type RoutingContext = Pick<
   HostContext,
@@ -32,18 +33,14 @@ export type RoutingContext = Pick<
 > & {
   readonly state: SharedState;
   readonly fleet: Fleet;
+  /** Undefined if every manager can take any work. */
+  readonly runs?: RunManagers | undefined;
   readonly authorities: Authorities;
   readonly regrant: (args: AgentRegrantArgs) => Promise<unknown>;
   /** The owner of the space's daemons and of its operator. */
   readonly systemOwner: string;
   /** Undefined if this manager runs no agents. */
   readonly workspace: string | undefined;
-  /** The managers that have tasks and do not answer, and since when, by `performance.now()`. */
-  readonly silentSince: Map<string, number>;
-  /** The runs for which this process finds no manager to reserve, with the managers that do not answer. */
-  readonly unservedRuns: Map<string, { readonly owner: string; readonly managers: readonly string[] }>;
-  /** 0 if this manager moves no tasks by itself. */
-  readonly moveAfterMs: number;
 };
 
 export async function assertAdmin({ state }: RoutingContext, caller: Caller): Promise<void> {

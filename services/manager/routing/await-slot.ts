@@ -5,14 +5,12 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { ActionContext } from "../../../shared/endpoints/server/handlers.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
-import { assignmentOfWorktree } from "../assignments/routes.ts";
 import { isTransient } from "../errors.ts";
 import type { RoutingContext } from "./access.ts";
 import { noCapacityError, poll } from "./goals.ts";
 import { placedWorktree, readPlacement } from "./placement.ts";
 import { queuePollMs } from "./queue-poll.ts";
 import { resolveManager } from "./remotes.ts";
-import { managersOfRun } from "./repositories.ts";
 
 /** Has no deadline of its own. The workflow host cancels the goal when the run has waited long enough. */
 export async function awaitSlot(
@@ -59,11 +57,11 @@ export async function awaitSlot(
 /** The managers among which `spawn` chooses, or `undefined` for all. */
 async function eligibleManagers(
   context: RoutingContext,
-  { caller, args }: SpawnGoal,
+  goal: SpawnGoal,
 ): Promise<string | readonly string[] | undefined> {
-  const { on, run, worktree } = args;
+  const [{ caller }, { on, worktree }] = [goal, goal.args];
   if (on !== undefined) return resolveManager(context, caller.principal.owner, on);
-  if (worktree === undefined) return managersOfRun(context, caller);
-  const assigned = (await assignmentOfWorktree(context, caller, { run, worktree }))?.location.manager;
-  return assigned ?? (await readPlacement(context, placedWorktree(caller, worktree))) ?? managersOfRun(context, caller);
+  if (worktree === undefined) return context.runs?.managersOf(caller);
+  const assigned = (await context.runs?.movableRunFor(goal))?.manager;
+  return assigned ?? (await readPlacement(context, placedWorktree(caller, worktree))) ?? context.runs?.managersOf(caller);
 }

@@ -37,15 +37,11 @@ import {
 } from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
-import { managersOfRepository } from "./repositories.ts";
-import { workspaceHandlers } from "./workspace.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { variableDigest } from "../../../shared/agents/programs/variables.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
 import { awaitSlot } from "./await-slot.ts";
-import { markAsLost } from "../assignments/replace-agents.ts";
-import { strandedProblems } from "../assignments/watch.ts";
 import { AGENT_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
 import { eraseOnManagers } from "./erase.ts";
 import { updateAgent } from "./update.ts";
@@ -56,7 +52,6 @@ export const managerHandlers = (context: RoutingContext): HandlerTable => ({
     "spawn-custom": (args, action) => spawnCustom(context, args, action),
     "await-slot": (args, action) => action.waitFor(awaitSlot(context, args, action)),
   }),
-  ...workspaceHandlers(context),
   ...handlersOf(AGENT_ERASURE_CLUSTER, { "agent-erase": (args) => eraseOnManagers(context, args) }),
 });
 
@@ -65,11 +60,10 @@ function agentHandlers(context: RoutingContext): HandlerTable {
   const status: Handlers<typeof MANAGER_CLUSTER>["status"] = async (_args, { caller }) => {
     const gathered = await fleet.gather("status", null, caller.principal);
     const answering = gathered.answers.map(({ manager }) => manager);
-    const strandedTasks = await strandedProblems(context, caller.principal.owner, answering);
     return {
       managers: gathered.answers.map(({ result }) => result),
       unreachable: unreachable(context, gathered),
-      ...(strandedTasks.length > 0 && { strandedTasks }),
+      ...(await context.runs?.status(caller.principal.owner, answering)),
     };
   };
   return handlersOf(MANAGER_CLUSTER, {
@@ -221,7 +215,7 @@ async function forceDespawn(
     ended,
   };
   await assertMayChange(context, caller, info);
-  await markAsLost(context.state, row);
+  await context.runs?.agentWasLost(row);
   await retireAndReleaseName(context, row);
   context.log.warn("An agent was despawned without its manager", { agent: name, owner, manager, by: ended.by });
   return info;
@@ -249,7 +243,7 @@ async function listPersonas(
   repository?: string,
 ): Promise<shape.PersonasAnswer> {
   const { owner } = caller.principal;
-  const only = repository === undefined ? undefined : await managersOfRepository(context, owner, repository);
+  const only = repository === undefined ? undefined : await context.runs?.managersOfRepository(owner, repository);
   const gathered = await context.fleet.gather("personas", { owner, name }, { owner, only });
   const all = gathered.answers.flatMap(({ result }) => result);
   const distinct = new Map<string, shape.PersonaInfo>();

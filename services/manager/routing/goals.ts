@@ -32,10 +32,7 @@ import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, removedRemote, resolveManager } from "./remotes.ts";
-import { assertOneRepository, managersOfRun } from "./repositories.ts";
-import { assignmentOfCaller, assignmentOfWorktree, onAssignedManager, reservedManager } from "../assignments/routes.ts";
-import type { Assignment } from "../assignments/rows.ts";
-import { takeStoredTurn } from "../assignments/turns.ts";
+import type { MovableRun, TurnOutcome } from "./run-managers.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -102,10 +99,8 @@ export async function spawn(context: RoutingContext, args: CustomSpawnArgs, acti
 
 async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<HostResult<"launch">> {
   const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
-  const { run, worktree, on } = goal.args;
-  const isInWorktree = worktree !== undefined && on === undefined;
-  const assignment = isInWorktree ? await assignmentOfWorktree(context, goal.caller, { run, worktree }) : undefined;
-  if (assignment !== undefined) return launchWithRun(context, assignment, goal, claimedBy);
+  const movable = goal.args.on === undefined ? await context.runs?.movableRunFor(goal) : undefined;
+  if (movable !== undefined) return launchWithRun(context, movable, goal, claimedBy);
   const manager = claimedBy ?? (await placeAgent(context, goal, acceptedAt));
   const remote = manager === context.executor.instanceId ? undefined : await context.state.remote(manager);
   const result = await (remote === undefined
@@ -118,12 +113,11 @@ async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: numb
 /** For a run that can move. `declined` means that the caller must try again. */
 async function launchWithRun(
   context: RoutingContext,
-  assignment: Assignment,
+  { manager, whenReady }: MovableRun,
   goal: SpawnGoal,
   claimedBy: string | undefined,
 ): Promise<HostResult<"launch">> {
-  const { manager } = assignment.location;
-  const result = await onAssignedManager(context, assignment, "with-slots", async () => {
+  const result = await whenReady(async () => {
     // The workflow host then looks for the agent's replacement, and spawns it again if there is none.
     if ((claimedBy ?? manager) !== manager)
       throw new UncertainOutcome("the run moved to another manager during the spawn");
@@ -178,11 +172,10 @@ async function chooseManager(
   wanted: string | undefined,
 ): Promise<string> {
   const { owner } = goal.caller.principal;
-  const only = wanted ?? (await managersOfRun(context, goal.caller));
+  const only = wanted ?? (await context.runs?.managersOf(goal.caller));
   const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   if (only === undefined && goal.args.worktree !== undefined && !answers.some(({ result }) => result.hasRun))
-    await assertOneRepository(
-      context,
+    await context.runs?.assertInterchangeable(
       owner,
       answers.map(({ manager }) => manager),
     );
@@ -206,7 +199,7 @@ async function chooseManager(
   // A manager that did not answer may have the persona, so this is not a definite `not-found`.
   const silent = errors.find(isTransient);
   if (silent === undefined) throw toCotalError(errors[0]);
-  const reserved = await reservedManager(context, goal.caller);
+  const reserved = await context.runs?.reservedManager(goal.caller);
   if (reserved !== undefined && reserved === wanted && (await removedRemote(context, reserved)) === undefined)
     throw silent;
   const message = `no reachable manager can start ${personaLabel(goal.args.persona)}, and ${silent.message}`;
@@ -219,8 +212,6 @@ export const noCapacityError = (): CotalError =>
     message: "every manager that has this persona is full",
     next: "despawn an agent, raise COTAL_MANAGER_CAPACITY, or start another manager",
   });
-
-type TurnOutcome = NonNullable<HostResult<"turn">>;
 
 export async function turn(
   context: RoutingContext,
@@ -246,13 +237,13 @@ export async function turn(
   };
   const attempt = async (): Promise<TurnOutcome | undefined> => {
     const { prompt } = request;
-    const assignment = await assignmentOfCaller(context, caller);
-    if (assignment === undefined) return send(await find(), prompt);
-    return onAssignedManager(context, assignment, "with-slots", async () => {
+    const movable = await context.runs?.movableRunOf(caller);
+    if (movable === undefined) return send(await find(), prompt);
+    return movable.whenReady(async () => {
       // Here the turn must reach a successor, which is the agent's replacement.
       const found = await locate(context, caller, ref);
       const stored = { ...found, turnId, prompt, writesFiles: !("schema" in args) };
-      return takeStoredTurn(context, assignment, stored, (whole) => send(found, whole));
+      return movable.takeTurn(stored, (whole) => send(found, whole));
     });
   };
   const cancel = async (): Promise<void> => {

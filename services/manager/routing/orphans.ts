@@ -12,7 +12,6 @@ import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
 import { automaticStandbyFields } from "../host/standby.ts";
-import { canMove } from "../assignments/routes.ts";
 import type { RoutingContext } from "./access.ts";
 
 type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching" }>;
@@ -24,7 +23,7 @@ const GRACE_MS = pollInterval(30_000);
 export function orphanRepair(
   context: HostContext,
   agents: HostedAgents,
-  { state, fleet }: RoutingContext,
+  { state, fleet, runs }: RoutingContext,
 ): () => Promise<void> {
   const { files, executor, log } = context;
   const startedAt = performance.now();
@@ -62,7 +61,7 @@ export function orphanRepair(
     // An agent from a user's own machine is never moved to this one.
     if ((await state.remote(row.manager)) !== undefined) return;
     // The agent of a run that can move follows its worktree.
-    if (canMove(await state.assignments.of(row.claimant.caller.principal))) return;
+    if ((await runs?.movableRunOf(row.claimant.caller)) !== undefined) return;
     // Start the agent here only if its own manager does not answer.
     const { answers } = await fleet.gather("status", null, { owner: row.owner, only: row.manager });
     if (answers.length === 0) await agents.exclusively(() => recreate(row));

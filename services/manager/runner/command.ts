@@ -17,10 +17,10 @@ import { baseInstructions, promptFormatOf } from "./prompts/prompts.ts";
 import { fixedDirectoryEnvironment } from "./permissions/tool-call.ts";
 import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
-import { withVariables, worktreeAgentEnvironment } from "../changes/worktrees/environment.ts";
 import { READ_LIMITS_VARIABLE } from "../../../shared/agents/sandbox/read-limits.ts";
-import { readLimitsOf } from "../sandbox/hidden-paths.ts";
-import { sandboxed } from "../sandbox/agent.ts";
+import { readLimitsOf } from "./sandbox/read-limits.ts";
+import { sandboxed } from "./sandbox/agent.ts";
+import { worktreeEnvironment } from "./application.ts";
 
 /** Adds the repository's instructions that the program will not read. `base` is the commit to take them from, if any. */
 export async function withProjectInstructions(
@@ -49,8 +49,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const own = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
   const limits = readLimitsOf(dir, launch, { ...found, env: own }, managerEnv);
   const env = {
-    // The manager's PATH comes last, so that the agent program still finds what it needs.
-    ...(worktree === undefined ? own : withVariables({ PATH: own["PATH"] }, worktreeAgentEnvironment(own, worktree))),
+    ...((worktree && worktreeEnvironment?.(own, worktree)) ?? own),
     ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
     ...(limits && { [READ_LIMITS_VARIABLE]: JSON.stringify(limits) }),
   };

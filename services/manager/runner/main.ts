@@ -18,7 +18,7 @@ import type { ProgramTurns } from "./work/program-turns.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { type PermitCall, serveServers, serverSecrets } from "./mcp-server/servers.ts";
-import { superviseSandbox } from "../sandbox/supervise.ts";
+import { superviseSandbox } from "./sandbox/supervise.ts";
 import { eraseOwnFiles } from "./erase/control.ts";
 
 const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;

@@ -1,7 +1,7 @@
 /** Lets programs with different user ids work on the same files. */
-import { WORKSPACE_ID } from "../host/user-ids.ts";
+import { WORKSPACE_ID } from "../user-ids.ts";
+import type { CommandLine } from "../sandbox/confine.ts";
 
-export type CommandLine = { readonly file: string; readonly args: readonly string[] };
 
 /**
  * Wraps a command so that its group can change the files that it creates. Others can read the workspace's, but not a task's.

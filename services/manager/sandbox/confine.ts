@@ -11,7 +11,7 @@ import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } fro
 import { loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 import { nodeProgram } from "../../../shared/core/node-program.ts";
 import { TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
-import { cacheOf, scratchOf } from "../../../shared/changes/worktrees/folder.ts";
+import { cacheOf, scratchOf } from "../../../shared/agents/programs/worktree-folder.ts";
 import {
   GIT_PARAMETERS,
   gitConfigFiles,
@@ -20,7 +20,6 @@ import {
 } from "../../../shared/agents/programs/git-variables.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { managerProgram } from "../../../shared/agents/programs/manager-programs.ts";
-import type { CommandLine } from "../runner/shared-workspace.ts";
 import { ISOLATION, requireBubblewrap, sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import {
   type Mount,
@@ -33,8 +32,8 @@ import {
 import { isWithin } from "../../../shared/core/paths.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { PERSONAL_DIRECTORIES, toolchainPaths } from "./foreign-code.ts";
-import { secretPaths, serviceLogins } from "./hidden-paths.ts";
 import { branchDirectory, ensureFile, gitSettingPaths, linkedEntries, worktreeMounts } from "./repository.ts";
+import { secretPaths, serviceLogins } from "./hidden-paths.ts";
 
 export type Confinable = CommandLine & {
   readonly cwd: string;
@@ -202,3 +201,5 @@ function reachableSockets(mounts: readonly Mount[], wanted: readonly Mount[]): s
     return ["read", "write"].includes(around.access) && !wanted.includes(around);
   });
 }
+
+export type CommandLine = { readonly file: string; readonly args: readonly string[] };

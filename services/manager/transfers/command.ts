@@ -14,7 +14,7 @@ import { resolveManager } from "../routing/remotes.ts";
 import { type RoutingContext, assertAdmin } from "../routing/access.ts";
 import { type UploadBucket, managersWithUploads, openBucket } from "./bucket.ts";
 import { type SendPiece, receiveTranscript } from "./receive.ts";
-import { TRANSFER_IDLE_MS } from "./staging.ts";
+import { TRANSFER_IDLE_MS } from "../host/staging.ts";
 
 export type BucketAccess = {
   readonly space: string;

@@ -16,7 +16,7 @@ import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/cor
 import { type ResultFact, goalStatusOf } from "../../../shared/actions/contract/facts.ts";
 import type { CancelMode } from "../../../shared/actions/contract/goal.ts";
 import type { GoalRef } from "../../../shared/actions/contract/subjects.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { MAX_STATUS_ATTEMPTS, signalExecutor } from "./executors.ts";
 import { type AcceptedGoal, forceGoal, forcedOutcome } from "./finish.ts";
 import { itemKey, poolOfRoute } from "../../../shared/pools/contract/subjects.ts";

@@ -11,7 +11,7 @@ import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { type AcceptedGoal, forceGoal, forcedOutcome, readinessLeftMs } from "./finish.ts";
 
 /** Decisions read per endpoint and pass, so that a long queue does not delay the rest of the sweep. */

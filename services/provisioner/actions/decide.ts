@@ -30,7 +30,7 @@ import {
   rejectionFact,
 } from "../../../shared/actions/contract/facts.ts";
 import { bindSubject, decisionSubject, factSubject } from "../../../shared/actions/contract/subjects.ts";
-import { type Journal, authorize, isRetiredSender, notify, rememberAcceptance } from "./context.ts";
+import { type Journal, authorize, isRetiredSender, notify, rememberAcceptance } from "../goal-store/context.ts";
 import { type Invalid, type Malformed, type Submission, type Valid, validate } from "./validate.ts";
 import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
 import { handleRefusal } from "./presented-handle.ts";
@@ -40,7 +40,7 @@ import { admissionOf } from "../pools/admission.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
-import { announceConflict, announceDecision, announceEarlierResult } from "./announce.ts";
+import { announceConflict, announceDecision, announceEarlierResult } from "../goal-store/announce.ts";
 import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */

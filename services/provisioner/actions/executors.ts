@@ -36,7 +36,7 @@ import { goalMayMove, isTerminal } from "../../../shared/actions/contract/goal.t
 import { type Executor, executorSubjects, goalStatusSubject } from "../../../shared/actions/contract/subjects.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
-import { type Journal, UNPRUNED_MS, findAcceptance, notify, readAcceptance } from "./context.ts";
+import { type Journal, UNPRUNED_MS, findAcceptance, notify, readAcceptance } from "../goal-store/context.ts";
 import {
   type Accepted,
   type AcceptedGoal,
@@ -51,7 +51,7 @@ import { GOALS } from "../endpoints/commit-log.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { removeEntry } from "../../../shared/core/broker/storage/remove.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
-import { announceWaiting } from "./announce.ts";
+import { announceWaiting } from "../goal-store/announce.ts";
 import { forcedReceipt } from "./receipts.ts";
 import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 

@@ -29,8 +29,8 @@ import {
   resultSubject,
 } from "../../../shared/actions/contract/subjects.ts";
 import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
-import { type Journal, authorize, notify } from "./context.ts";
-import { announce } from "./announce.ts";
+import { type Journal, authorize, notify } from "../goal-store/context.ts";
+import { announce } from "../goal-store/announce.ts";
 import { laterHandleRefusal } from "./presented-handle.ts";
 import { forcedReceipt } from "./receipts.ts";
 

@@ -11,7 +11,7 @@ import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../share
 import type { EndpointRequestSubject } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { readRequest } from "../../../shared/endpoints/contract/wire/read-envelope.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { FALLBACK_CEILING, validate } from "./validate.ts";
 
 type InstanceSubject = EndpointRequestSubject & { readonly instanceId: string };

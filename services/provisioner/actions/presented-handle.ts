@@ -8,7 +8,7 @@ import { presentsHandle } from "../../../shared/delegation/contract/handles.ts";
 import type { AcceptanceFact } from "../../../shared/actions/contract/facts.ts";
 import type { SubmissionRef } from "../../../shared/actions/contract/subjects.ts";
 import type { TargetBlock } from "../../../shared/endpoints/contract/wire/modes.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 
 /**
  * Returns why the handle is refused, or `undefined` if it is valid. Throws if the ledger cannot be read, so that the

@@ -6,7 +6,7 @@ import { readDecision } from "../../../shared/actions/server/facts.ts";
 import { receiptSigner } from "../../../shared/delegation/governed/receipts.ts";
 import { GovernedTrait } from "../../../shared/endpoints/contract/schema/traits.ts";
 import { isCoreEndpoint } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 
 /** Returns `undefined` unless the command has a price. */
 export async function forcedReceipt(

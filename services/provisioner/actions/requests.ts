@@ -37,7 +37,7 @@ import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
 import { DESCRIBE_CONTRACT } from "../../../shared/endpoints/server/command-table.ts";
 import { send } from "../../../shared/endpoints/server/send.ts";
 import { cancelGoal } from "./cancel.ts";
-import type { Journal } from "./context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { handleWork, isCurrent } from "./executors.ts";
 import { answerPinnedSpawn } from "./pinned-spawn.ts";
 import { describeFilters, workerCommandFilters } from "../../../shared/pools/contract/subjects.ts";

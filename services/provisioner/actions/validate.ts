@@ -33,7 +33,7 @@ import { fingerprintOf } from "../../../shared/actions/contract/fingerprint.ts";
 import { parseStrictJson } from "../../../shared/actions/contract/strict-json.ts";
 import type { SubmissionRef } from "../../../shared/actions/contract/subjects.ts";
 import { contractOf } from "../../../shared/endpoints/server/command-table.ts";
-import type { RegisteredCommand } from "./contracts.ts";
+import type { RegisteredCommand } from "../goal-store/contracts.ts";
 
 export type Submission = Pick<PulledMessage, "subject" | "data" | "headerNames" | "seq">;
 

@@ -3,7 +3,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { LARGE_BACKLOG, inboxesLargerThan } from "../../../shared/messaging/server/backlogs.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
-import { warning } from "./finding.ts";
+import { warning } from "../finding.ts";
 
 const MAX_NAMED = 10;
 

@@ -9,7 +9,7 @@ import type { SpaceContext } from "../context.ts";
 import { backlogs } from "./backlogs.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";
-import { MAX_FINDINGS, differs, warning } from "./finding.ts";
+import { MAX_FINDINGS, differs, warning } from "../finding.ts";
 import { goals } from "./goals.ts";
 import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";

@@ -2,7 +2,7 @@
 import { administer } from "../../../shared/core/broker/admin.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
-import { error, warning } from "./finding.ts";
+import { error, warning } from "../finding.ts";
 import { hasRoom } from "../retention/reserve.ts";
 
 const FREE_SPACE = "free space with cotal run prune or cotal limits set";

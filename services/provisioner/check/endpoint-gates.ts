@@ -10,7 +10,7 @@ import type { HeldEndpointGate } from "../../../shared/identity/server/instances
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Registration } from "../context.ts";
-import { MAX_FINDINGS, error, warning } from "./finding.ts";
+import { MAX_FINDINGS, error, warning } from "../finding.ts";
 
 const CHECK = "endpoint gate";
 /** A registration normally takes seconds. */

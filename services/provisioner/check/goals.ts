@@ -4,7 +4,7 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { endpointOfDurable } from "../../../shared/actions/contract/subjects.ts";
 import type { SpaceContext } from "../context.ts";
-import { error, warning } from "./finding.ts";
+import { error, warning } from "../finding.ts";
 
 const DAY_NS = 86_400e9;
 

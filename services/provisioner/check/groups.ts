@@ -7,7 +7,7 @@ import { parseSettings } from "../../../shared/daemon/space-settings.ts";
 import { SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import { type Finding, GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
-import { error, warning } from "./finding.ts";
+import { error, warning } from "../finding.ts";
 
 /** Retries allow for a service that is starting or taking over. */
 const RETRY_MS = 400;

@@ -6,7 +6,7 @@ import { inboxConsumer, inboxOwnerOf } from "../../../shared/messaging/server/in
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { savedPositions } from "../messaging/inbox-replicas.ts";
-import { warning } from "./finding.ts";
+import { warning } from "../finding.ts";
 
 /** A position is normally saved within seconds of an ack. */
 const OVERDUE_MS = 60_000;

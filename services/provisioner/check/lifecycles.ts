@@ -17,7 +17,7 @@ import { GateRow } from "../../../shared/identity/rows/ledger.ts";
 import type { GateReader, SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { unsavedPositions } from "./inbox-positions.ts";
-import { MAX_FINDINGS, differs, error, warning } from "./finding.ts";
+import { MAX_FINDINGS, differs, error, warning } from "../finding.ts";
 import {
   type ConsumerSpec,
   dlvConsumer,

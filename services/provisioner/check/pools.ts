@@ -1,12 +1,12 @@
 /** Finds pools that no worker is taking items from, and settings under which an item could be lost or run again. */
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
-import { poolConsumer } from "../actions/consumers.ts";
+import { poolConsumer } from "../goal-store/consumers.ts";
 import { consumerDrift, streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { MAX_ITEM_EXPIRY_MS } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { poolOfDurable } from "../../../shared/pools/contract/subjects.ts";
 import type { SpaceContext } from "../context.ts";
-import { differs, error, warning } from "./finding.ts";
+import { differs, error, warning } from "../finding.ts";
 
 /** The `epw` stream holds the pools' items, and `epf` their results. Findings are listed under the check `goals`. */
 export async function pools({ store, names, space }: SpaceContext): Promise<Finding[]> {

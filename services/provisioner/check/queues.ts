@@ -3,7 +3,7 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
-import { warning } from "./finding.ts";
+import { warning } from "../finding.ts";
 
 /** Nothing is reported until the oldest request of any role is this old, which allows time for a holder to start. */
 const MAX_WAIT_MS = 10 * 60_000;

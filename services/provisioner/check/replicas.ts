@@ -3,7 +3,7 @@ import { retry } from "../../../shared/core/async/retry.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
 import { type StreamHealth, countStopped, readStreamHealth } from "../stream-health.ts";
-import { warning } from "./finding.ts";
+import { warning } from "../finding.ts";
 
 type NamedHealth = StreamHealth & { readonly name: string };
 

@@ -2,7 +2,7 @@
 import { lastRollback } from "../../../shared/core/broker/storage/rollback.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { type SpaceStore, consumedStreams, staleConsumers } from "../rewind/plan.ts";
-import { error, warning } from "./finding.ts";
+import { error, warning } from "../finding.ts";
 
 const CHECK = "stream rollback";
 /** How long a repaired rollback is reported. */

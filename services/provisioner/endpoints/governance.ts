@@ -30,7 +30,7 @@ import {
 } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
 import type { SubmittedContract, SubmittedCluster } from "./submitted-contract.ts";
-import { requiredBindings } from "../delegation/traits.ts";
+import { requiredBindings } from "./traits.ts";
 
 type Store = Pick<SpaceContext, "store" | "names" | "writer" | "space">;
 

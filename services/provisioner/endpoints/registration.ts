@@ -44,7 +44,7 @@ import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertTakeoverAllowed } from "./strict-takeover.ts";
-import { assertKeepsTraits } from "../delegation/traits.ts";
+import { assertKeepsTraits } from "./traits.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import { describeReserved } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 

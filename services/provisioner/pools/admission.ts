@@ -19,7 +19,7 @@ import type { DecisionFact } from "../../../shared/actions/contract/facts.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { ReservationsRow } from "../../../shared/pools/rows.ts";
 import { type PoolRef, poolDurable, poolRoute, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
-import type { Journal } from "../actions/context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { Pool } from "./pool.ts";
 import { readDepth } from "./queue.ts";
 

@@ -13,7 +13,7 @@ import {
 import { poolOfDurable, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
 import { PoolItem } from "../../../shared/pools/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
-import type { Journal } from "../actions/context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { EXPIRED, Pool } from "./pool.ts";
 import { withdrawItems } from "./retired-targets.ts";
 

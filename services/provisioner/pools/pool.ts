@@ -11,7 +11,7 @@
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
-import { poolConsumer } from "../actions/consumers.ts";
+import { poolConsumer } from "../goal-store/consumers.ts";
 import { createFact, parseEntry, readDecision, readFact } from "../../../shared/actions/server/facts.ts";
 import { closeObligation } from "../../../shared/actions/server/submissions.ts";
 import { activeHeadRevision } from "../../../shared/identity/server/lifecycle/obligations.ts";
@@ -34,9 +34,9 @@ import {
   poolSubjects,
   submissionOfItem,
 } from "../../../shared/pools/contract/subjects.ts";
-import { type Journal, notify } from "../actions/context.ts";
-import type { RegisteredCommand } from "../actions/contracts.ts";
-import { announce } from "../actions/announce.ts";
+import { type Journal, notify } from "../goal-store/context.ts";
+import type { RegisteredCommand } from "../goal-store/contracts.ts";
+import { announce } from "../goal-store/announce.ts";
 
 export type StoredLease = { readonly row: LeaseRow; readonly revision: number };
 

@@ -9,7 +9,7 @@ import { jsApi, AckBody, parseAck } from "../../../shared/core/contract/broker-s
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { TakeArgs } from "../../../shared/pools/contract/commands.ts";
 import { MAX_ITEM_BYTES } from "../../../shared/pools/rows.ts";
-import { differs } from "../check/finding.ts";
+import { differs } from "../finding.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 
 /** Fits the largest item with its subject and headers, and keeps a reply within the broker's `max_payload`. */

@@ -5,7 +5,7 @@ import { readDecision } from "../../../shared/actions/server/facts.ts";
 import type { WithdrawArgs } from "../../../shared/pools/contract/commands.ts";
 import { poolOfRoute, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
 import { originOf } from "../../../shared/pools/rows.ts";
-import type { Journal } from "../actions/context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { Pool } from "./pool.ts";
 
 const CONCURRENT_ITEMS = 32;

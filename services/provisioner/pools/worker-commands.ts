@@ -14,7 +14,7 @@ import {
 } from "../../../shared/pools/contract/commands.ts";
 import { WorkerCommand, workerCapability } from "../../../shared/pools/contract/subjects.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
-import { type Journal, authorize } from "../actions/context.ts";
+import { type Journal, authorize } from "../goal-store/context.ts";
 import { leaseItems } from "./lease-calls.ts";
 import { type WorkerCall, commitResult, renewLease } from "./leases.ts";
 import { Pool } from "./pool.ts";

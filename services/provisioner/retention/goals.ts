@@ -37,7 +37,7 @@ import { parseRecordKey, recordKey } from "../../../shared/endpoints/rows/record
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { WorkFact } from "../../../shared/pools/rows.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
-import { type Journal, UNPRUNED_MS } from "../actions/context.ts";
+import { type Journal, UNPRUNED_MS } from "../goal-store/context.ts";
 import { GOALS, POOLS } from "../endpoints/commit-log.ts";
 
 /** Receipts are kept this long whatever the retention (§13.10). */

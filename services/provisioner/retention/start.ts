@@ -31,7 +31,7 @@ import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/
 import { readWorkLimits, sweepUntilStopped } from "../../../shared/daemon/retention.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import type { SpaceContext } from "../context.ts";
-import type { Journal } from "../actions/context.ts";
+import type { Journal } from "../goal-store/context.ts";
 import { inboxReplicas } from "../messaging/inbox-replicas.ts";
 import { isListed } from "../user-services/store.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";

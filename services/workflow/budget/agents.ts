@@ -4,7 +4,7 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { BudgetRow } from "../../../shared/workflows/rows/budget.ts";
-import type { LoadedRun } from "../driver/loaded-run.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 import { adoptAgent, countAgent, newAgent } from "./accounting.ts";
 import { chargePeers } from "./peers.ts";
 import { changeBudget } from "./store.ts";

@@ -18,9 +18,9 @@ import { BUDGET_STEP, type BudgetStatus } from "../../../shared/workflows/contra
 import type { BudgetRef, BudgetRow } from "../../../shared/workflows/rows/budget.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { cancelChain } from "../driver/cancel.ts";
-import { withdrawCheckpoint } from "../effects/checkpoint.ts";
+import { cancelChain } from "../runs/cancel.ts";
 import { latestRun } from "../store/chains.ts";
+import { withdrawCheckpoint } from "../runs/withdraw-checkpoint.ts";
 import { applyApproval, limitsOf, questionFor } from "./accounting.ts";
 import { type StoredBudget, changeBudget, readBudget } from "./store.ts";
 

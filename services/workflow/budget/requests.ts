@@ -8,7 +8,7 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import { RequestRow, requestKey } from "../../../shared/requests/rows.ts";
-import type { LoadedRun } from "../driver/loaded-run.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 import { countRequest, unreportedMeasures } from "./accounting.ts";
 import { chargeOwnAgents } from "./agents.ts";
 import { usageOfOthers } from "./request-trees.ts";

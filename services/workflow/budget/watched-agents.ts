@@ -10,7 +10,7 @@ import { NameRow, nameKey } from "../../../shared/agents/rows.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { type LoadedRun, loadRun } from "../driver/loaded-run.ts";
+import { type LoadedRun, loadRun } from "../runs/loaded-run.ts";
 import { inspectAgent, liftSuspension, suspendAgent } from "./agents.ts";
 
 export class WatchedAgents {

@@ -9,8 +9,8 @@ import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.t
 import type { AnswerArgs, Answered, RunSummary, SignalArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { openQuestion } from "../budget/question.ts";
 import type { HostContext } from "../context.ts";
-import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../driver/cancel.ts";
-import { ignoreRejection } from "../effects/failures.ts";
+import { LOAD_NOW, assertUnfinished, cancelChain, readmit } from "../runs/cancel.ts";
+import { ignoreRejection } from "../runs/failures.ts";
 import { participantOfTurn } from "../effects/participant.ts";
 import { latestRun } from "../store/chains.ts";
 import { appendSignal, countSignals } from "../store/signals.ts";

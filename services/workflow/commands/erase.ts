@@ -24,7 +24,7 @@ import {
 } from "../../../shared/spaces/contract/erasure.ts";
 import { type RunRow, ScheduleRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { cancelChain } from "../driver/cancel.ts";
+import { cancelChain } from "../runs/cancel.ts";
 import { directOrigins } from "../store/run-index.ts";
 import { waitForRow } from "../store/run-table.ts";
 import { deleteRuns, identitiesOf } from "./prune.ts";

@@ -12,6 +12,7 @@ import type { Program } from "../../../shared/workflows/language/program.ts";
 import type { Answer } from "../../../shared/workflows/language/simulation/script.ts";
 import { Simulator } from "../../../shared/workflows/language/simulation/simulator.ts";
 import type { JournalEntry, Orphan, RunState } from "../../../shared/workflows/language/types.ts";
+import { MANAGER_STEPS } from "../application.ts";
 
 /** `as` is the key of the step that repeats it, if the simulation reached one. `input` is the finished step's. */
 export type Repeat = { readonly key: string; readonly kind: string; readonly input?: Json; readonly as?: string };
@@ -19,16 +20,15 @@ export type Repeat = { readonly key: string; readonly kind: string; readonly inp
 type Reached = { readonly key: string; readonly entry: JournalEntry; readonly line: number; readonly input: Json };
 
 /** The kinds of step that change something, and the arguments that say what. */
-const TARGETS: ReadonlyMap<string, readonly string[]> = new Map([
+const TARGETS: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>([
   ["call", ["endpoint", "command"]],
   ["post", ["channel"]],
   ["request", ["to"]],
-  ["exec", ["command"]],
   ["turn", ["agent"]],
-  ["land", []],
   ["notify", []],
   ["child", []],
   ["signal", ["topic"]],
+  ...[...MANAGER_STEPS].flatMap(([kind, { changes }]) => (changes === undefined ? [] : [[kind, changes] as const])),
 ]);
 /** Ends the simulation of an endless program this many steps after it could have repeated every recorded one. */
 const EXTRA_STEPS = 1000;

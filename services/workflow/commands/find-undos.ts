@@ -12,20 +12,25 @@ import {
   withAncestors,
 } from "../../../shared/workflows/language/engine/journal.ts";
 import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
+import { MANAGER_STEPS } from "../application.ts";
+import type { ManagerStep } from "../extension.ts";
 
 /** `cleanUp` is a `defer`, or a step of a `catch` or `finally` block. `step` is the first reused one that it may undo. */
 export type Undo = { readonly cleanUp: JournalEntry; readonly step: JournalEntry; readonly hasRun: boolean };
 
+const addedKinds = (matches: (step: ManagerStep) => boolean): string[] =>
+  [...MANAGER_STEPS].filter(([, step]) => matches(step)).map(([kind]) => kind);
+
 const CHANGING_KINDS: ReadonlySet<string> = new Set([
   "call",
-  "exec",
-  "land",
   "child",
   "turn",
   "ask",
   "post",
   "request",
+  ...addedKinds(({ changes }) => changes !== undefined),
 ]);
+const USUAL_CLEAN_UPS = ["call", ...addedKinds(({ isUsualCleanUp }) => isUsualCleanUp === true)];
 
 export const mayChange = ({ kind, requestId, readOnly, error }: JournalEntry): boolean =>
   CHANGING_KINDS.has(kind) &&
@@ -80,7 +85,7 @@ export function findUndos(journal: readonly JournalEntry[], isOver: boolean, reu
     const isLater = kind === "defer" && !reuse.earlier.has(keyOf(cleanUp));
     const last =
       isLater && changes.findLast((each) => each.seq < seq && isWithin(each.scope, scope) && isUndoable(each));
-    const kinds = new Set(acted?.map((each) => each.kind) ?? ["call", "exec"]);
+    const kinds = new Set(acted?.map((each) => each.kind) ?? USUAL_CLEAN_UPS);
     const step = reused.find(
       (each) =>
         each === last || (isUndoable(each) && !areConcurrent(each.scope, scope) && (!isLater || kinds.has(each.kind))),

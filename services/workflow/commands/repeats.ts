@@ -6,7 +6,7 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import { REPEATS_DETAIL, type RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { loadRun } from "../driver/loaded-run.ts";
+import { loadRun } from "../runs/loaded-run.ts";
 
 const MAX_LISTED = 10;
 const LOOKUP_MS = 3000;

@@ -20,7 +20,7 @@ import {
 } from "../../../shared/workflows/contract/shapes.ts";
 import { firstTick, nextTick } from "../../../shared/workflows/cron.ts";
 import type { HostContext } from "../context.ts";
-import { isRejection } from "../effects/failures.ts";
+import { isRejection } from "../runs/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { type Change, DELETED, StoredSchedule, addFailure, updateSchedule } from "../store/schedules.ts";
 import { accessOf } from "./access.ts";

@@ -32,7 +32,7 @@ import {
 } from "../../../shared/workflows/rows/runs.ts";
 import type { ForkArgs, StartRequest, Started } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
-import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
+import { RUN_ID_LENGTH, assertCapacity, createRun } from "../runs/create.ts";
 import { inheritedPosts } from "../effects/wait/post-cursors.ts";
 import { latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";

@@ -1,7 +1,6 @@
 /** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { dryWalk } from "../../../shared/workflows/language/execute.ts";
 import {
   type JournalEntry,
@@ -14,19 +13,20 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
 import { z } from "zod";
+import { STEPS } from "../../../shared/application/language.ts";
 import { leaveBudget } from "../budget/question.ts";
 import { despawnAgents } from "../effects/agents.ts";
 import { reportToParent, stoppedChildren } from "../effects/children.ts";
 import { stopStep } from "../effects/dispatcher.ts";
-import { ignoreRejection, runErrorOf } from "../effects/failures.ts";
+import { ignoreRejection, runErrorOf } from "../runs/failures.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import type { JournalWriter } from "../store/journal-writer.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";
 import { reportToSchedule } from "../store/schedules.ts";
 import { recordStepSpan } from "../tracing.ts";
-import { RunRevoked } from "./admission.ts";
+import { RunRevoked } from "../runs/admission.ts";
 import { awaitsCleanUp, executeRun } from "./execute.ts";
-import type { LoadedRun } from "./loaded-run.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 
 const CONCURRENCY = 8;
 /** The timeline shows them all. */

@@ -13,9 +13,9 @@ import type { HostContext } from "../context.ts";
 import { eventsToInherit } from "../effects/wait/continued-position.ts";
 import { postsToInherit } from "../effects/wait/post-cursors.ts";
 import { readProgram } from "../store/programs.ts";
-import { cancelChain } from "./cancel.ts";
-import { createLinkedRun, derivedRunId } from "./create.ts";
-import type { LoadedRun } from "./loaded-run.ts";
+import { cancelChain } from "../runs/cancel.ts";
+import { createLinkedRun, derivedRunId } from "../runs/create.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 
 /** A run continues no sooner than this after its start, which bounds the runs that an endless loop creates. */
 export const MIN_RUN_MS = 1000;

@@ -13,15 +13,15 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { type RunEnd, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { endIfStopped } from "../effects/children.ts";
-import { RETRY_BACKOFF, runErrorOf } from "../effects/failures.ts";
-import { isTaskRun } from "../../../shared/changes/contract/task.ts";
-import { reportEnd, withDeclined } from "../task-outcome.ts";
-import { RunRevoked } from "./admission.ts";
+import { RETRY_BACKOFF, runErrorOf } from "../runs/failures.ts";
+import { RunRevoked } from "../runs/admission.ts";
 import { cleanUp, failedCleanUpsOf, finishMigration, runCleanUps } from "./clean-up.ts";
 import { MAX_QUEUES, MIN_RUN_MS, createNextRun, holdNextRun } from "./continue.ts";
 import { type Stop, executeRun } from "./execute.ts";
-import { type LoadedRun, loadRun } from "./loaded-run.ts";
-import { endAsRevoked } from "./revocations.ts";
+import { type LoadedRun, loadRun } from "../runs/loaded-run.ts";
+import { endAsRevoked } from "../runs/revocations.ts";
+import { reportEnd } from "../runs/report-end.ts";
+import { APPLICATION } from "../application.ts";
 
 /**
  * `seen` is the row that made the run due. Nothing happens if another host has claimed the run since.
@@ -57,7 +57,7 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
     if (row.end !== undefined) return (await runCleanUps(run, othersAreQueued)) ?? (await cleanUp(run, row, row.end));
     const held = (await endIfStopped(host, row)) ? {} : await holdNextRun(host, row);
     if (held !== undefined) return held;
-    if (isTaskRun(row)) host.telemetry.tasks.loaded(row);
+    host.telemetry.tasks?.loaded(row);
     await finishMigration(run);
     const executed = await executeRun(run, othersAreQueued);
     const { entries } = (await run.journal()).stored;
@@ -69,7 +69,7 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
     // Only a caller cancels a run, and it has written the `end`.
     if (stop.end.state === "cancelled") return {};
     if (stop.output !== null) await storeOutput(run, stop.output);
-    const end = withDeclined(row, stop.end, entries);
+    const end = APPLICATION?.completeEnd(row, stop.end, entries) ?? stop.end;
     const ended = await endRun(host, row, end, failedCleanUpsOf(row, entries));
     if (ended === undefined) return {};
     reportEnd(host, ended, end, { output: stop.output, entries });

@@ -17,12 +17,12 @@ import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunEnd, RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
-import { trackWork } from "../budget/work.ts";
+import { trackWork } from "./timed-work.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
-import { runErrorOf } from "../effects/failures.ts";
+import { runErrorOf } from "../runs/failures.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
-import type { LoadedRun } from "./loaded-run.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
 import { timeToFinishCalls } from "./shutdown.ts";
 

@@ -6,7 +6,7 @@ import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts"
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { REPEATED_FAILURES } from "../../../shared/workflows/rows/runs.ts";
 import { type EffectContext, type Waiting, waiting } from "./effect.ts";
-import { ignoreRejection } from "./failures.ts";
+import { ignoreRejection } from "../runs/failures.ts";
 import { type EndedGoal, type GoalStep, advanceGoal } from "./goals.ts";
 
 /** After this long, or half of a shorter limit, the run is reported as stuck. */

@@ -4,9 +4,9 @@ import type { Finding } from "../../../shared/endpoints/client/inquiries.ts";
 import type { SearchLimits } from "../../../shared/endpoints/client/recovery.ts";
 import { DEFAULT_DEADLINE_MS } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
-import { RunRevoked } from "../driver/admission.ts";
+import { RunRevoked } from "../runs/admission.ts";
 import type { EffectContext } from "./effect.ts";
-import { ignoreRejection } from "./failures.ts";
+import { ignoreRejection } from "../runs/failures.ts";
 
 /** Long enough for a service to reconnect after a restart of the space. */
 const RECONNECT_MS = 15_000;

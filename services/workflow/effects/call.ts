@@ -25,12 +25,12 @@ import { BUSY_DETAIL } from "../../../shared/endpoints/contract/wire/error-codes
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { RunError } from "../../../shared/workflows/contract/shapes.ts";
-import { RunRevoked } from "../driver/admission.ts";
+import { RunRevoked } from "../runs/admission.ts";
 import { stepTrace } from "../tracing.ts";
 import { maySendAgain, recoverCall } from "./call-recovery.ts";
 import { CallWindow } from "./call-window.ts";
 import { type Effect, type EffectContext, type Progress, STOPPED, UNCONFIRMED, succeeded, waiting } from "./effect.ts";
-import { failedStep, runErrorOf } from "./failures.ts";
+import { failedStep, runErrorOf } from "../runs/failures.ts";
 import { withCurrentLogin } from "./current-login.ts";
 import {
   type GoalProgress,

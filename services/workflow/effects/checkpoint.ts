@@ -1,6 +1,5 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
 import { withSubject } from "../../../shared/workflows/contract/subject.ts";
-import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { answerFormOf } from "../../../shared/workflows/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
@@ -14,10 +13,11 @@ import {
 } from "../../../shared/checkpoints/contract/shapes.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
-import { questionSummary } from "../../../shared/changes/contract/question.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunRow, Watch } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
+import { withdrawCheckpoint } from "../runs/withdraw-checkpoint.ts";
+import { APPLICATION } from "../application.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 
 export const checkpoint: Effect<"checkpoint"> = {
@@ -32,15 +32,6 @@ export const checkpoint: Effect<"checkpoint"> = {
   stop: ({ host }, { requestId }) => withdrawCheckpoint(host, requestId),
 };
 
-export async function withdrawCheckpoint({ checkpoints }: HostContext, token: string): Promise<void> {
-  try {
-    // If the question has not been asked yet, this uses up its token so that a delayed request cannot ask it.
-    await checkpoints.create({ token, deadline: LATEST_DEADLINE });
-  } catch (error) {
-    if (!isConflict(error)) throw error;
-  }
-  await checkpoints.cancel(token);
-}
 
 const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
 
@@ -81,7 +72,7 @@ function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promi
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema === undefined ? jsonSchema : jsonSchemaOf(schema),
     approval: {
-      ...approvalOf(run, request.name, prompt, questionSummary(request.input), choices),
+      ...approvalOf(run, request.name, prompt, APPLICATION?.describeQuestion(request.input) ?? "", choices),
       // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
     },

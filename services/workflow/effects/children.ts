@@ -25,10 +25,10 @@ import {
   workflowKey,
 } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { RunRevoked, assertNotRevoked } from "../driver/admission.ts";
-import { cancelChain } from "../driver/cancel.ts";
-import { assertCapacity, createLinkedRun, derivedRunId } from "../driver/create.ts";
-import { endAsRevoked } from "../driver/revocations.ts";
+import { RunRevoked, assertNotRevoked } from "../runs/admission.ts";
+import { cancelChain } from "../runs/cancel.ts";
+import { assertCapacity, createLinkedRun, derivedRunId } from "../runs/create.ts";
+import { endAsRevoked } from "../runs/revocations.ts";
 import { latestRun } from "../store/chains.ts";
 import { readProgram } from "../store/programs.ts";
 import {
@@ -40,7 +40,7 @@ import {
   succeeded,
   waiting,
 } from "./effect.ts";
-import { failedStep } from "./failures.ts";
+import { failedStep } from "../runs/failures.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const COUNT_ATTEMPTS = 8;

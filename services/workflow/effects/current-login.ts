@@ -2,8 +2,8 @@
 import { PERMISSION_DETAIL } from "../../../shared/core/broker/errors.ts";
 import { CotalError, Outcome, toCotalError, withOutcome } from "../../../shared/core/contract/errors.ts";
 import { REFUSED_SUBJECT } from "../../../shared/endpoints/client/call-errors.ts";
-import { RunRevoked } from "../driver/admission.ts";
-import type { LoadedRun, RunClient } from "../driver/loaded-run.ts";
+import { RunRevoked } from "../runs/admission.ts";
+import type { LoadedRun, RunClient } from "../runs/loaded-run.ts";
 
 /** Sends a request as the run. If the broker refuses to publish it, logs in again and sends it once more. */
 export async function withCurrentLogin<T>(

@@ -11,6 +11,7 @@ import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { isInside } from "../../../shared/workflows/language/engine/journal.ts";
 import { awaitsTurn } from "../../../shared/workflows/language/engine/replies.ts";
 import type {
+  AddedInputs,
   EffectKind,
   EffectOutcome,
   EffectRequest,
@@ -20,14 +21,14 @@ import type {
 } from "../../../shared/workflows/language/types.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
-import { admitStep } from "../budget/gate.ts";
-import { RunRevoked } from "../driver/admission.ts";
+import { admitStep } from "./budget-gate.ts";
+import { RunRevoked } from "../runs/admission.ts";
 import { ask, conclave, despawn, monitor, spawn, turn } from "./agents.ts";
 import { call } from "./call.ts";
 import { checkpoint } from "./checkpoint.ts";
 import { child } from "./children.ts";
 import { type Effect, type EffectContext, type Progress, UNCONFIRMED, waiting } from "./effect.ts";
-import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "./failures.ts";
+import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } from "../runs/failures.ts";
 import { notify } from "./notices.ts";
 import { participant } from "./participant.ts";
 import { post } from "./post.ts";
@@ -36,9 +37,11 @@ import { receive, signal } from "./signals.ts";
 import { turnWait } from "./turn-wait.ts";
 import { sleep } from "./sleep.ts";
 import { wait } from "./wait/wait.ts";
-import { diff, exec, land } from "./workspace.ts";
+import { ADDED_EFFECTS } from "./added-steps.ts";
 
-const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
+type OwnEffectKind = Exclude<EffectKind, keyof AddedInputs>;
+
+const EFFECTS: { readonly [K in OwnEffectKind]: Effect<K> } = {
   spawn,
   participant,
   turn,
@@ -53,9 +56,6 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   post,
   request: agentRequest,
   despawn,
-  exec,
-  diff,
-  land,
   child,
   signal,
   receive,
@@ -64,10 +64,10 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */
 const SETTLE_MS = 2000;
 
-const effectOf = (kind: EffectKind): Effect<EffectKind> => EFFECTS[kind] as Effect<EffectKind>;
+const effectOf = (kind: EffectKind): Effect<EffectKind> => ADDED_EFFECTS.get(kind) ?? (EFFECTS[kind as OwnEffectKind] as Effect<EffectKind>);
 const effectFor = (request: EffectRequest): Effect<EffectKind> =>
   awaitsTurn(request) ? (turnWait as Effect<EffectKind>) : effectOf(request.kind);
-const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS, kind);
+const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS, kind) || ADDED_EFFECTS.has(kind);
 
 type OpenEffect = {
   readonly kind: EffectKind;

@@ -7,7 +7,7 @@ import type {
 } from "../../../shared/workflows/language/types.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
-import type { LoadedRun } from "../driver/loaded-run.ts";
+import type { LoadedRun } from "../runs/loaded-run.ts";
 
 /** `entries` grows as the journal does. */
 export type EffectContext = LoadedRun & { readonly entries: readonly JournalEntry[] };

@@ -8,7 +8,7 @@ import { effectSubject, resultSubject } from "../../../shared/actions/contract/s
 import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
 import { type EffectContext, type Progress, STOPPED, UNCONFIRMED, type Waiting, waiting } from "./effect.ts";
-import { failedStep, ignoreRejection } from "./failures.ts";
+import { failedStep, ignoreRejection } from "../runs/failures.ts";
 
 /** How long a new goal is awaited by its notice, before the host watches the fact stream instead. */
 const NOTICE_MS = 250;

@@ -17,7 +17,7 @@ import { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { approvalOf, jsonSchemaOf, untilSettled } from "./checkpoint.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { failedStep } from "./failures.ts";
+import { failedStep } from "../runs/failures.ts";
 import { RecordedNotices } from "./notices.ts";
 
 const POLL_MS = 500;

@@ -10,7 +10,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import { text } from "../../../shared/messaging/contract/parts.ts";
-import { checkAdmission } from "../driver/admission.ts";
+import { checkAdmission } from "../runs/admission.ts";
 import type { Store } from "../store/store.ts";
 import { type Effect, succeeded } from "./effect.ts";
 

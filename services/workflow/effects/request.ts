@@ -29,7 +29,7 @@ import { NO_USAGE, UNKNOWN_USAGE, chargeRequest, chargeUsage, trackRequest } fro
 import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { failedStep, isRejection } from "./failures.ts";
+import { failedStep, isRejection } from "../runs/failures.ts";
 
 type Step = EffectRequest<"request">;
 type StepId = Pick<Step, "requestId">;

@@ -5,7 +5,7 @@ import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { type Topic, appendSignal, countSignals, readSignal } from "../store/signals.ts";
 import { watchRows } from "../store/store.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { failedStep } from "./failures.ts";
+import { failedStep } from "../runs/failures.ts";
 
 function topicOf({ row }: EffectContext, { input: { topic, to } }: EffectRequest<"signal">): Topic | undefined {
   const runId = to === "parent" ? row.parent?.run : row.runId;

@@ -1,6 +1,6 @@
 /** Reads and compiles the programs of runs. */
 import { LRUCache } from "lru-cache";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import type { Pins, Program, RunState } from "../../../shared/workflows/language/index.ts";
 import { type Json, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";

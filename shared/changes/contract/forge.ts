@@ -4,19 +4,14 @@ import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { RepositoryName } from "../../agents/contract/repository-name.ts";
+import { IssueRef } from "../../workflows/contract/forge-events.ts";
 
 const number = z.int().min(1);
 
 export const ForgeKind = z.enum(["github", "gitea"]);
 export type ForgeKind = z.infer<typeof ForgeKind>;
 
-/** An issue or a pull request. With `url`, it cannot be mistaken for the same number in another repository. */
-export const IssueRef = z.object({ number, url: z.string().max(2000).optional() });
-export type IssueRef = z.infer<typeof IssueRef>;
 
-/** The author of a commit. */
-export const Author = z.object({ name: z.string().min(1).max(256), email: z.string().max(320) });
-export type Author = z.infer<typeof Author>;
 
 /** What a pull request says, besides the commit message and the evidence. */
 export const PullRequestOptions = z.strictObject({

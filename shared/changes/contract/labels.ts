@@ -3,7 +3,7 @@ import { z } from "zod";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Issue, IssuesArgs } from "./forge.ts";
 import { RepositoryName } from "../../agents/contract/repository-name.ts";
-import { RepositoryIdentity } from "./repositories.ts";
+import { RepositoryIdentity } from "../../workflows/contract/forge-events.ts";
 
 const time = z.int().min(0);
 

@@ -1,10 +1,8 @@
 /** The shapes of the `manager` commands for a space that serves several repositories, with a manager for each. */
 import { z } from "zod";
 import { RepositoryName } from "../../agents/contract/repository-name.ts";
+import { RepositoryIdentity } from "../../workflows/contract/forge-events.ts";
 
-/** What the forge's API says about a repository. Its `id` stays the same when it is renamed or transferred. */
-export const RepositoryIdentity = z.object({ id: z.int(), fullName: z.string(), webUrl: z.string() });
-export type RepositoryIdentity = z.infer<typeof RepositoryIdentity>;
 
 /** A repository that a manager works on. */
 export const ServedRepository = z.object({

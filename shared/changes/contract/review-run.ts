@@ -1,22 +1,12 @@
 /** The run of `cotal review`, and the `manager` commands with which it reads a pull request and reports there. */
 import { z } from "zod";
 import { added } from "../../endpoints/contract/schema/added.ts";
-import { IssueRef } from "./forge.ts";
 import { RepositoryName } from "../../agents/contract/repository-name.ts";
+import { IssueRef, MergeGroup } from "../../workflows/contract/forge-events.ts";
 import { Verdict } from "./review.ts";
 
 const commit = z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/, "must be a full commit hash");
 
-/** The commit that GitHub's merge queue has made of a pull request, on `branch`, and the commit that it is based on. */
-export const MergeGroup = z.strictObject({
-  branch: z
-    .string()
-    .max(1000)
-    .regex(/^gh-readonly-queue\/[^\s:*]+$/, "must be a branch of the merge queue"),
-  base: commit,
-  commit,
-});
-export type MergeGroup = z.infer<typeof MergeGroup>;
 
 /** The argument of `Agents.pullRequest`. */
 export const PullRequestArgs = z.strictObject({

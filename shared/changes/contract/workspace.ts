@@ -8,6 +8,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { Author } from "../../workflows/contract/forge-events.ts";
 import { MoveAnswer, MoveArgs, ReserveAnswer, ReserveArgs } from "./assignments.ts";
 import { CheckoutNeed } from "./checkout-needs.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
@@ -201,7 +202,7 @@ export const LandArgs = z.strictObject({
   /** With `false`, commits are not signed even if `commit.gpgSign` is set. */
   sign: added(2, z.literal(false)),
   /** Lands one commit, by this author. */
-  author: added(3, forge.Author),
+  author: added(3, Author),
   /** Only with `via: "pr"`. */
   pullRequest: added(3, forge.PullRequestOptions),
 });

@@ -2,20 +2,7 @@
 import type { ForgeKind } from "../contract/forge.ts";
 import { ForgeError, send } from "./http.ts";
 
-/** `site` is the forge's web address, without a final slash. For SSH it is a guess. */
-export type Address = { readonly site: string; readonly owner: string; readonly name: string; readonly isSsh: boolean };
 
-/** Returns `undefined` for a remote that names no owner and repository on a server, such as a directory. */
-export function addressOf(remote: string): Address | undefined {
-  const text = remote.includes("://") ? remote : remote.replace(/^([^/:]+):\/?/, "ssh://$1/");
-  if (!URL.canParse(text)) return undefined;
-  const { protocol, origin, hostname, pathname } = new URL(text);
-  const [, prefix, owner, name] = /^(.*)\/([\w.-]+)\/([\w.-]+?)(?:\.git)?\/*$/.exec(pathname) ?? [];
-  if (owner === undefined || name === undefined || !/^(?:https?|ssh):$/.test(protocol)) return undefined;
-  const isSsh = protocol === "ssh:";
-  const site = isSsh ? `https://${hostname.toLowerCase()}` : `${origin}${prefix}`;
-  return { site: site.replace(/^https?:\/\/(?:ssh\.|www\.)?github\.com$/, "https://github.com"), owner, name, isSsh };
-}
 
 export const withoutCredential = (remote: string): string => remote.replace(/^(https?:\/\/)[^/]*@/i, "$1");
 

@@ -1,6 +1,5 @@
 /** Finds out which repositories a checkout is a clone of. */
-import { addressOf } from "./address.ts";
-import { distinctRepositories, repositoryName } from "./repository-name.ts";
+import { distinctRepositories, repositoryName, addressOf } from "../../workflows/contract/repository-names.ts";
 
 /** A line of `git remote --verbose`, such as `origin<TAB>git@example.com:acme/shop.git (fetch)`. */
 const FETCH_LINE = /^(\S+)\t(.+) \(fetch\)/gm;

@@ -1,12 +1,11 @@
 /** The issues and pull requests of one repository on GitHub or Gitea. Every write is safe to repeat. */
 import { z } from "zod";
-import type { ForgeKind, Issue, IssueRef } from "../contract/forge.ts";
+import { type IssueRef, MARKER, isSameName } from "../../workflows/contract/forge-events.ts";
+import type { Address } from "../../workflows/contract/repository-names.ts";
+import type { ForgeKind, Issue } from "../contract/forge.ts";
 import { parseIssueUrl } from "../contract/run-subject.ts";
-import type { Address } from "./address.ts";
 import { type Api, ForgeError, type Patience, unlessStatus } from "./http.ts";
 
-/** The start of each comment that Cotal writes. */
-export const MARKER = "<!-- cotal:";
 
 export const Text = z
   .string()
@@ -62,7 +61,6 @@ export type Branches = {
   readonly fork?: Pick<Address, "owner" | "name"> | undefined;
 };
 
-export const isSameName = (a: string | undefined, b: string): boolean => a?.toLowerCase() === b.toLowerCase();
 
 /** Compares no hosts, because the manager may know the forge by an internal name. */
 export function isIssueOf(repository: string, { number, url }: IssueRef): boolean {

@@ -1,8 +1,9 @@
 /** Reads from the history of a repository's open issues who added their labels. */
 import { z } from "zod";
 import { keepStart } from "../../core/contract/shorten.ts";
+import { isSameName } from "../../workflows/contract/forge-events.ts";
 import type { AddedLabel, LabelsAnswer, LabelsArgs } from "../contract/labels.ts";
-import { type Forge, Text, User, isSameName, listOf } from "./forge.ts";
+import { type Forge, Text, User, listOf } from "./forge.ts";
 import { ForgeError, unlessStatus } from "./http.ts";
 
 const MAX_BODY_LENGTH = 16_000;

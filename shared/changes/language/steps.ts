@@ -1,11 +1,11 @@
 /**
  * What this feature adds to the workflow language: the steps `cotal.exec`, `cotal.diff` and `cotal.land`, and the options
- * with which a checkpoint shows a change. `services/workflow/effects/workspace.ts` performs the steps.
+ * with which a checkpoint shows a change. `services/workflow/changes/application.ts` says how each is performed.
  */
 import { z } from "zod";
 import type { Json } from "../../core/contract/canonical.ts";
 import { COMMON_FIELDS, type Field, signature } from "../../workflows/language/library/signatures.ts";
-import { StepTable } from "../../workflows/language/library/step-table.ts";
+import type { AddedSteps } from "../../workflows/language/library/step-table.ts";
 import type { JsonRecord } from "../../workflows/language/types.ts";
 import { Verdict } from "../contract/review.ts";
 import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../contract/workspace.ts";
@@ -129,8 +129,7 @@ const SHOWN_CHANGE: Field = {
   unhashed: new Set(["byName", "noTestLoads", "partly", "withoutBranches"]),
 };
 
-/** Every step that a workflow can use. */
-export const STEPS = new StepTable({
+export const CODING_STEPS: AddedSteps = {
   steps: {
     exec: { signature: EXEC, resultAfterTimeout: TIMED_OUT_COMMAND },
     diff: { signature: DIFF },
@@ -138,4 +137,4 @@ export const STEPS = new StepTable({
   },
   checkpointAttachments: { change: SHOWN_CHANGE, review: { schema: Verdict } },
   simulated: SIMULATED_ANSWERS,
-});
+};

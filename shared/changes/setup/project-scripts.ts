@@ -1,7 +1,7 @@
 /** Reads the shell scripts in a project's CI files, and the code in its instructions for agents. */
 import { join } from "node:path";
 import { parse } from "yaml";
-import { findBlocks } from "../markdown.ts";
+import { findBlocks } from "../../core/markdown.ts";
 import { readText } from "./files.ts";
 import { isObject } from "../../core/contract/json.ts";
 import { tryListFolder, unlessFailing } from "../../core/files.ts";

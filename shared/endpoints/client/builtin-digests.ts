@@ -53,8 +53,8 @@ export function addBuiltinEndpoint(endpoint: EndpointName, ...clusters: readonly
 /** Adds the clusters that have built-in actions, which only the manager serves. */
 export async function addBuiltinActions(): Promise<void> {
   const { MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER } = await import("../../agents/contract/manager.ts");
-  const { WORKSPACE_CLUSTER } = await import("../../changes/contract/workspace.ts");
-  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER, WORKSPACE_CLUSTER);
+  const { ADDED_CLUSTERS } = await import("../../application/contract.ts");
+  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, CUSTOM_SPAWN_CLUSTER, ...ADDED_CLUSTERS);
 }
 
 const commands = new Map<

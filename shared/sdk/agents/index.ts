@@ -32,49 +32,6 @@ export type {
   TurnArgs,
   TurnResult,
 } from "../../agents/contract/manager-shapes.ts";
-export type {
-  Change,
-  ChangeRef,
-  DiffArgs,
-  ExecArgs,
-  ExecResult,
-  FeedbackArgs,
-  LandArgs,
-  LandResult,
-  ProgressArgs,
-  RemovedWorktree,
-  TryTestsArgs,
-  WorktreeInfo,
-  WorktreeProgress,
-  WorktreeRef,
-  WorktreesAnswer,
-} from "../../changes/contract/workspace.ts";
-export type {
-  ChangeFinding,
-  CheckReads,
-  CheckRun,
-  CheckStatus,
-  Evidence,
-  HookRefusal,
-  TestEvidence,
-} from "../../changes/contract/evidence.ts";
-export type { AddedFile, ReviewFinding, TestTrial, TestTrials, Verdict } from "../../changes/contract/review.ts";
-export type { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "../../changes/contract/review-run.ts";
-export type {
-  CommentAnswer,
-  CommentArgs,
-  Feedback,
-  IssuesAnswer,
-  IssuesArgs,
-  RepositoryArgs,
-  RepositoryInfo,
-} from "../../changes/contract/forge.ts";
-export type {
-  RepositoriesAnswer,
-  RepositoriesArgs,
-  RepositoryIdentity,
-  ServedRepository,
-} from "../../changes/contract/repositories.ts";
 export type { AgentActivity, SteerAnswer, SteerArgs, ToolActivity } from "../../agents/contract/activity.ts";
 export type { UploadedFile } from "../../agents/contract/uploads.ts";
 export type { Usage } from "../../agents/contract/usage.ts";
@@ -82,4 +39,3 @@ export { attach } from "../../agents/client/attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "../../agents/client/attachment.ts";
 export { type TransferOptions, transferTranscript } from "../../agents/client/transfer.ts";
 export { type TurnControl, type TurnEnding, takeTurns } from "../../agents/client/turns.ts";
-export type { AddedLabel, LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";

@@ -2,10 +2,11 @@
 import { realpathSync, statSync } from "node:fs";
 import { basename, dirname, relative, resolve, sep } from "node:path";
 import { readTextFile } from "../../core/text-file.ts";
+import { BUILT_IN_WORKFLOW } from "../../application/contract.ts";
 import { LIMITS } from "../language/limits.ts";
 import { importedPath, pack, unpack } from "../language/syntax/bundle.ts";
 import { importsOf } from "../language/syntax/modules.ts";
-import { STORED_IMPORT, builtInFiles, redirectBuiltInImports } from "./built-in.ts";
+import { builtInFiles, redirectBuiltInImports, storedImportOf } from "./built-in.ts";
 
 /** Other files are never read, so that a mistaken import cannot store a file such as `.env` with a run. */
 const IMPORTABLE = /\.(?:m?[jt]s|json)$/;
@@ -40,14 +41,14 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
   const name = basename(path);
   // A pipe has no directory, and the stored source of a run already includes its imports.
   if (!isFile(path) || unpack(text).size > 0) return { source: text, name };
-  const main = redirectBuiltInImports(text);
+  const main = redirectBuiltInImports(BUILT_IN_WORKFLOW, text);
   const mainPath = realpathSync(path);
   const files = new Map<string, File>([[mainPath, { file: "", aliases: [], source: main }]]);
   const importersOfBuiltIn: string[] = [];
   let size = main.length;
   for (const [importer, { file, source }] of files) {
     for (const specifier of file.endsWith(".json") ? [] : importsOf(source)) {
-      if (specifier === STORED_IMPORT) {
+      if (BUILT_IN_WORKFLOW !== undefined && specifier === storedImportOf(BUILT_IN_WORKFLOW)) {
         importersOfBuiltIn.push(file);
         continue;
       }
@@ -60,7 +61,7 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
         imported = {
           file: relative(dirname(mainPath), real).replaceAll(sep, "/"),
           aliases: [],
-          source: redirectBuiltInImports(readTextFile(real)),
+          source: redirectBuiltInImports(BUILT_IN_WORKFLOW, readTextFile(real)),
         };
         files.set(real, imported);
         size += imported.source.length;
@@ -73,6 +74,6 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
   const sections = [...files.values()].flatMap((each) =>
     each.file !== "" ? [each] : each.aliases.length > 0 ? [{ ...each, source: "" }] : [],
   );
-  const builtIn = importersOfBuiltIn.length > 0 ? builtInFiles(importersOfBuiltIn) : [];
+  const builtIn = BUILT_IN_WORKFLOW !== undefined && importersOfBuiltIn.length > 0 ? builtInFiles(BUILT_IN_WORKFLOW, importersOfBuiltIn) : [];
   return { source: pack(main, [...sections, ...builtIn]), name };
 }

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { agentsOf } from "../../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";

@@ -1,6 +1,6 @@
 /** A team and a workflow that a credentials file starts, for a local space and for one in containers. */
 import { expect } from "vitest";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Change, type LandResult, agentsOf } from "../../../shared/sdk/agents/index.ts";
+import { type Change, type LandResult, agentsOf } from "../../../exports/source/agents.ts";
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { type Runs, runsOf } from "../../../shared/workflows/client/index.ts";
 import { identify, isAlive } from "../../../shared/daemon/process/process-identity.ts";

@@ -1,7 +1,7 @@
 /** `cotal manager move`, what it refuses, and what users and operators see of a missing manager. */
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { createRepository } from "../../support/changes/repository.ts";
 import { credentialsOf } from "../../support/spaces/managed-space.ts";
 import { type Machines, PATIENT, TESTS_MACHINES, restoreMachines, startMachines } from "../support/machines.ts";

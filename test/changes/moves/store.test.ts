@@ -1,8 +1,8 @@
 /** What managers store for a task, on a real broker. */
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { removeExpiredGroups } from "../../../services/manager/assignments/expiry.ts";
-import { AssignmentStore } from "../../../services/manager/assignments/store.ts";
+import { removeExpiredGroups } from "../../../services/manager/changes/assignments/expiry.ts";
+import { AssignmentStore } from "../../../services/manager/changes/assignments/store.ts";
 import { type Bucket, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 

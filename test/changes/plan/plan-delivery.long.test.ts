@@ -1,7 +1,7 @@
 /** Plans with a forge, a sandbox, a branch that moves and a budget that ends. */
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { newRoot } from "../support/forge-workspace.ts";
 import { startGitHub } from "../support/github.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";

@@ -3,7 +3,7 @@ import { writeFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { programFile } from "../../support/programs/programs.ts";
 import { git, writeFiles } from "../../support/changes/repository.ts";

@@ -5,7 +5,7 @@ import { expect, vi } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { managerEnv } from "../../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../../launcher/stack/settings.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { freePort } from "../../support/broker/nats-server.ts";

@@ -1,6 +1,6 @@
 /** Performs a step in a test workspace as a workflow run does. */
-import type { JobOutcome, Step } from "../../../services/manager/host-api.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
+import type { JobOutcome, Step } from "../../../services/manager/changes/host-api.ts";
 import { type TestWorkspace, newJobId } from "./workspace.ts";
 
 export const RUN = "run1";

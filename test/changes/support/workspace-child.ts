@@ -1,5 +1,5 @@
 /** Performs one job in a process that a test can kill. Its arguments are the root, the job's id, and its step as JSON. */
-import type { Step } from "../../../services/manager/host-api.ts";
+import type { Step } from "../../../services/manager/changes/host-api.ts";
 import { openTestWorkspace } from "./workspace.ts";
 
 const [root = "", jobId, step = ""] = process.argv.slice(2);

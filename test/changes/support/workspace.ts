@@ -2,10 +2,9 @@
 import { randomBytes } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { JobOutcome, Step } from "../../../services/manager/host-api.ts";
 import { createCatalog } from "../../../services/manager/personas/catalog.ts";
-import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
-import { NO_TELEMETRY } from "../../../services/manager/telemetry.ts";
+import { worktreeFolder } from "../../../shared/agents/programs/worktree-folder.ts";
+import { NO_TELEMETRY } from "../../../services/manager/changes/telemetry.ts";
 import { type WorkspaceSettings, openWorkspace } from "../../../services/manager/changes/open.ts";
 import { workspaceOperations } from "../../../services/manager/changes/operations.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
@@ -19,6 +18,7 @@ import {
   LandResult,
 } from "../../../shared/changes/contract/workspace.ts";
 import { managersVariables } from "../../../services/manager/variables.ts";
+import type { JobOutcome, Step } from "../../../services/manager/changes/host-api.ts";
 
 export type TestWorkspace = ReturnType<typeof openTestWorkspace>;
 

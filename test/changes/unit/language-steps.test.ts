@@ -1,6 +1,6 @@
 /** The workflow language has the steps of this feature only when it is given their table. */
 import { expect, test } from "vitest";
-import { check, compile } from "../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../shared/application/language.ts";
 import { checkWith, dryRun } from "../../../shared/workflows/language/index.ts";
 import { OWN_STEPS } from "../../../shared/workflows/language/library/step-table.ts";
 

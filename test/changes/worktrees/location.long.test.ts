@@ -3,7 +3,7 @@ import { execSync } from "node:child_process";
 import { existsSync, mkdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { visibleWorktreeRoot, worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
+import { visibleWorktreeRoot, worktreeFolder } from "../../../shared/agents/programs/worktree-folder.ts";
 import { commitFiles, writeFiles } from "../../support/changes/repository.ts";
 import { SANDBOXES } from "../support/setup.ts";
 import { newWorkspace, shell } from "../support/workspace-fixture.ts";

@@ -3,8 +3,8 @@ import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "no
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import type { Step } from "../../../services/manager/host-api.ts";
 import type { SpawnGoal } from "../../../shared/agents/rows.ts";
+import type { Step } from "../../../services/manager/changes/host-api.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { longOnly } from "../../support/harness/long-only.ts";

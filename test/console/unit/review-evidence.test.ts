@@ -1,6 +1,6 @@
 /** A review shows a pass only for tests and verdicts of the very change that waits. */
 import { expect, test } from "vitest";
-import { evidenceOf } from "../../../console/server/review-evidence.ts";
+import { evidenceOf } from "../../../console/server/changes/review-evidence.ts";
 import type { Verdict } from "../../../shared/changes/contract/review.ts";
 import { CHANGE as change, changeWith, stepsOf } from "../../changes/support/changes.ts";
 

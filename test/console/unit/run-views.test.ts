@@ -1,6 +1,6 @@
 /** What the console says about runs, their steps and schedules. */
 import { describe, expect, test } from "vitest";
-import { landingOf } from "../../../console/server/runs/outcome.ts";
+import { landingOf } from "../../../console/server/changes/outcome.ts";
 import { changeWith } from "../../changes/support/changes.ts";
 import { setbackOf } from "../../../console/server/runs/setback.ts";
 import { waitsOf } from "../../../console/server/runs/waits.ts";

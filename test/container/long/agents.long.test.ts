@@ -7,7 +7,7 @@ import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { agentsOf as managedAgents } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf as managedAgents } from "../../../exports/source/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import agentPackages from "../../agent-programs/package.json" with { type: "json" };
 import { modelEnvironment } from "../../agent-programs/team-model.ts";

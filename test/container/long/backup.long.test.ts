@@ -2,7 +2,7 @@
 import { cpSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { agentsOf as managedAgentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf as managedAgentsOf } from "../../../exports/source/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 import { blockWith, checkout } from "../../support/programs/documented.ts";

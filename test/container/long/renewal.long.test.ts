@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { agentsOf as managedAgents } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf as managedAgents } from "../../../exports/source/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { scratchDirectory } from "../../upgrade/release.ts";
 import { agentsOf } from "../support/agents.ts";

@@ -8,7 +8,7 @@ import { AgentCard, SendMessageRequest } from "@a2a-js/sdk";
 import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { addCommands } from "../../../cli/changes/setup/team-file.ts";
-import { withTests } from "../../../cli/deployment/setup/personas.ts";
+import { withTests } from "../../../cli/changes/deployment/personas.ts";
 import { parseAnswer } from "../../../services/manager/runner/answers/answers.ts";
 import { answerInText } from "../../../services/manager/runner/answers/text-answer.ts";
 import { connectTo } from "../../../services/manager/runner/drivers/a2a/interfaces.ts";

@@ -1,6 +1,6 @@
 /** What set-up concludes from the permissions that GitHub reports. */
 import { expect, test } from "vitest";
-import { Account } from "../../../cli/deployment/setup/forge.ts";
+import { Account } from "../../../cli/changes/deployment/forge.ts";
 import { startGitHub } from "../../changes/support/github.ts";
 
 test("an app's token is accepted without being called verified, and a reader's is refused", async () => {

@@ -1,8 +1,7 @@
 /** The reference of workflow steps names every step and option, and its examples pass the checker and run. */
 import { expect, test } from "vitest";
-import { check } from "../../../shared/changes/language/program.ts";
+import { check, STEPS } from "../../../shared/application/language.ts";
 import { parseScript } from "../../../shared/workflows/language/index.ts";
-import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { DESCRIPTOR_SIGNATURES } from "../../../shared/workflows/language/library/signatures.ts";
 import { TestHost } from "../../workflows/support/workflow-engine.ts";
 import { anchorOf, blocksOf, readPage } from "../pages.ts";

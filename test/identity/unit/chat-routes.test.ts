@@ -1,7 +1,7 @@
 /** Authorisation and error responses of the chat session routes. */
 import { type CryptoKey, SignJWT, createLocalJWKSet, exportJWK, generateKeyPair } from "jose";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { type ChatEvent, type ChatRouteOptions, chatRoutes } from "../../../services/auth/edge/chat-routes.ts";
+import { type ChatRouteOptions, chatRoutes } from "../../../services/auth/edge/chat-routes.ts";
 import { createConnectLimits } from "../../../services/auth/edge/connect-limits.ts";
 import { MAX_BODY_BYTES } from "../../../services/auth/edge/http-refusals.ts";
 import { type IdentityProvider, ProofFault, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
@@ -14,6 +14,7 @@ import { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { verifyBearer } from "../../../shared/identity/keys/bearer.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
+import type { ChatEvent } from "../../../services/auth/telemetry/chat.ts";
 import { hashOf } from "../../support/identity/chat-dependencies.ts";
 import {
   type MemoryAuth,

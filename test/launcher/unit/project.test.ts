@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { ownCommand } from "../../../cli/core/own-command.ts";
 import { findProject } from "../../../shared/local/project.ts";
-import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
+import { worktreeFolder } from "../../../shared/agents/programs/worktree-folder.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 
 /** Creates files, and directories for paths that end in a slash. Returns a function that makes paths absolute. */

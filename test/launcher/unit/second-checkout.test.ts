@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { assignProjects, projectOf, spaceOfDirectory } from "../../../shared/local/project-spaces.ts";
-import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
+import { worktreeFolder } from "../../../shared/agents/programs/worktree-folder.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 
 function machine() {

@@ -7,7 +7,7 @@ import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
-import { agentsOf } from "../../../shared/sdk/agents/index.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { type Session, connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { type Place, cotal, serversOf, startSpace } from "./start-space.ts";

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, realpathSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { worktreeFolder } from "../../../shared/changes/worktrees/folder.ts";
+import { worktreeFolder } from "../../../shared/agents/programs/worktree-folder.ts";
 
 export type Files = Readonly<Record<string, string | Uint8Array>>;
 

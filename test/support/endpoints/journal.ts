@@ -1,6 +1,6 @@
 /** Runs the provisioner's canonicalizer and goal writer on their own, with their real permissions. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { createJournal } from "../../../services/provisioner/actions/context.ts";
+import { createJournal } from "../../../services/provisioner/goal-store/context.ts";
 import { startJournal } from "../../../services/provisioner/actions/journal.ts";
 import { CommitLog } from "../../../services/provisioner/endpoints/commit-log.ts";
 import { openConnection } from "../../../shared/core/broker/connection/connect.ts";

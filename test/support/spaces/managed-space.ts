@@ -6,7 +6,7 @@ import { signedIn } from "../../../shared/local/signed-in.ts";
 import { managerEnv } from "../../../launcher/stack/managed-agents.ts";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { daemonEnv } from "../../../launcher/stack/settings.ts";
-import { type AgentInfo, type Agents, agentsOf } from "../../../shared/sdk/agents/index.ts";
+import { type AgentInfo, type Agents, agentsOf } from "../../../exports/source/agents.ts";
 import type { InboxItem, SessionCredentials, Session } from "../../../shared/sdk/index.ts";
 import { loadOrCreateDevIssuer } from "../../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";

@@ -1,6 +1,6 @@
 /** Simulates programs, and writes the files that they are read from. */
 import { join } from "node:path";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import { dryRun } from "../../../shared/workflows/language/simulation/dry-run.ts";
 import { scratchDirectory } from "../../upgrade/release.ts";
 import { type Files, writeFiles } from "../changes/repository.ts";

@@ -1,8 +1,7 @@
 /** A stored run replays only if this version hashes the same fields of each step's input as the one that recorded it. */
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { compile } from "../../../shared/changes/language/program.ts";
-import { STEPS } from "../../../shared/changes/language/steps.ts";
+import { compile, STEPS } from "../../../shared/application/language.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
 

@@ -1,10 +1,11 @@
 /** How repositories are named and compared, and which events a trigger takes for its own. */
 import { expect, test } from "vitest";
-import { isEventOf, selectRepositories, triggerForEvent } from "../../../cli/webhooks/triggers/repositories.ts";
+import { isEventOf, triggerForEvent } from "../../../cli/webhooks/triggers/repositories.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
 import { subjectOf } from "../../../shared/changes/contract/run-subject.ts";
 import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
-import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
+import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
+import { selectRepositories } from "../../../cli/changes/triggers/task-repositories.ts";
 
 test.each([
   ["Acme/Shop", true],

@@ -1,10 +1,9 @@
 /** Lists every built-in of JavaScript's library in workflows, and converts values to compare them with Node's. */
-import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { compileFunction } from "node:vm";
 import { Branch } from "../../../shared/workflows/language/engine/branch.ts";
 import { JAVASCRIPT_GLOBALS } from "../../../shared/workflows/language/engine/globals.ts";
 import { Walk } from "../../../shared/workflows/language/engine/walk.ts";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile, STEPS } from "../../../shared/application/language.ts";
 import { Collection } from "../../../shared/workflows/language/library/collections.ts";
 import { DateValue } from "../../../shared/workflows/language/library/dates.ts";
 import { IteratorValue } from "../../../shared/workflows/language/library/iterators.ts";

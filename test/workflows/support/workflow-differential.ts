@@ -1,7 +1,7 @@
 /** Generates pure programs, and checks that the workflow engine and Node compute the same values for them. */
 import { deepStrictEqual } from "node:assert";
 import { compileFunction } from "node:vm";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import { resolvePins } from "../../../shared/workflows/language/index.ts";
 import { Meter } from "../../../shared/workflows/language/runtime/meter.ts";
 import { Fn } from "../../../shared/workflows/language/runtime/values.ts";

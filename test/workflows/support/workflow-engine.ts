@@ -1,5 +1,5 @@
 /** Runs workflow programs in memory, with a host that records what it is asked to do. */
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile, STEPS } from "../../../shared/application/language.ts";
 import {
   type EffectOutcome,
   type EffectRequest,
@@ -14,7 +14,6 @@ import {
   parseScript,
   resolvePins,
 } from "../../../shared/workflows/language/index.ts";
-import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { Simulator } from "../../../shared/workflows/language/simulation/simulator.ts";
 
 export class TestHost extends Simulator {

@@ -1,6 +1,6 @@
 /** Runs a sample program on a real space, and checks that faults changed neither its result nor its effects. */
 import { expect } from "vitest";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../exports/source/agents.ts";
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
 import { until } from "../../support/until.ts";

@@ -11,9 +11,9 @@ import {
   questionFor,
   updateClock,
 } from "../../../services/workflow/budget/accounting.ts";
-import { workOf } from "../../../services/workflow/budget/work.ts";
+import { workOf } from "../../../services/workflow/driver/timed-work.ts";
 import { checkBudget, parseBudget } from "../../../shared/workflows/contract/budget.ts";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import { execute, resolvePins } from "../../../shared/workflows/language/index.ts";
 
 const usd = (amount: number) => ({ amount, currency: "USD" });

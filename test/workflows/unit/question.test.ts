@@ -6,6 +6,7 @@ import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { questionSummary } from "../../../shared/changes/contract/question.ts";
 import { CHANGE, changeWith, stepsOf } from "../../changes/support/changes.ts";
+import "../../../cli/changes/progress/step-views.ts";
 
 test("a change without evidence is described as in released versions", () => {
   expect(questionSummary({ prompt: "Land?", change: CHANGE })).toBe(`\n\n${describeChange(CHANGE)}`);

@@ -1,7 +1,7 @@
 /** What keeps a run from the connection that all journals share. */
 import { expect, test, vi } from "vitest";
-import { RunRevoked } from "../../../services/workflow/driver/admission.ts";
-import { createRunAccess } from "../../../services/workflow/driver/run-access.ts";
+import { RunRevoked } from "../../../services/workflow/runs/admission.ts";
+import { createRunAccess } from "../../../services/workflow/runs/run-access.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 
 function setUp() {

@@ -1,6 +1,6 @@
 import { deflateSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import { dryRun } from "../../../shared/workflows/language/simulation/dry-run.ts";
 import { pack } from "../../../shared/workflows/language/syntax/bundle.ts";
 import { compressSource, expandSource } from "../../../shared/workflows/source-encoding.ts";

@@ -1,12 +1,13 @@
 /** How the workflow host counts the end of a task. */
 import { expect, test } from "vitest";
-import { reportEnd, withDeclined } from "../../../services/workflow/task-outcome.ts";
+import { withDeclined } from "../../../services/workflow/changes/task-outcome.ts";
 import { workflowTelemetry } from "../../../services/workflow/telemetry.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../shared/changes/language/program.ts";
+import { compile } from "../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
+import { reportEnd } from "../../../services/workflow/runs/report-end.ts";
 
 const TASK = compile(readWorkflow("workflows/templates/do.js").source);
 const row = { runId: "r", name: "do.js", createdAt: 0, subject: { repository: "acme/shop" } };

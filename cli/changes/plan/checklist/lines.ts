@@ -1,5 +1,5 @@
 /** Splits a checklist into lines, leaves out its HTML comments, and marks its code. Neither can contain a task. */
-import { type Block, findBlocks } from "../../../../shared/changes/markdown.ts";
+import { type Block, findBlocks } from "../../../../shared/core/markdown.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import { COMMENT_END, COMMENT_START, LINE_BREAK, fenceOf } from "./syntax.ts";
 

@@ -2,7 +2,7 @@
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { type Principal, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type { RequestRow } from "../../../../shared/requests/rows.ts";
-import { FileStore } from "../../files/store.ts";
+import { FileStore } from "../../file-store/store.ts";
 import type { RequestContext } from "../context.ts";
 
 const CONCURRENT_LOOKUPS = 8;

@@ -12,7 +12,7 @@ import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import { type StoredFile, fileIdOfIndex } from "../../../../shared/messaging/contract/file-store.ts";
 import { type Delivery, readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { filesIn } from "../../../../shared/requests/contract/status.ts";
-import { FileStore } from "../../files/store.ts";
+import { FileStore } from "../../file-store/store.ts";
 import type { RequestContext } from "../context.ts";
 import { lookupKey } from "../lookup/lookup.ts";
 

@@ -17,7 +17,7 @@ import type { Retried } from "../../../../shared/requests/contract/admin.ts";
 import { filesIn } from "../../../../shared/requests/contract/status.ts";
 import { REQUEST_LIMITS, isOpenState, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { type RequestRow, retryIdFor } from "../../../../shared/requests/rows.ts";
-import { FileStore } from "../../files/store.ts";
+import { FileStore } from "../../file-store/store.ts";
 import { apply } from "../apply.ts";
 import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle, exists } from "../lifecycles.ts";

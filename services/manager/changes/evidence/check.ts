@@ -27,7 +27,7 @@ import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";
 import { type SetupOutcome, refreshSetup, siteOf } from "../setup/prepare.ts";
 import type { Variables } from "../../../../shared/changes/setup/site.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import { buildBeforeCheck, describeBuildFailure, findLeaks, isBuildFailure, planSingleRun } from "../setup/index.ts";
 import { adviceAboutPath } from "../worktrees/location.ts";
 import type { Preparation } from "../worktrees/records.ts";

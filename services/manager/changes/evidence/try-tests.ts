@@ -12,7 +12,7 @@ import type { TeamCommand } from "../../../../shared/agents/files/team-commands.
 import type { AddedFile, TestTrial, TestTrials } from "../../../../shared/changes/contract/review.ts";
 import type { ChangeRef, TryTestsArgs } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import { GitError } from "../processes/git.ts";
 import { commitFiles, commitFilesOf } from "../worktrees/add-files.ts";
 import { type Tools, commandDirectory, discardChanges } from "../worktrees/checkouts.ts";

@@ -1,14 +1,16 @@
 /** Finds out before any work whether a change could be published, and reports problems to `cotal doctor`. */
 import { z } from "zod";
 import type { RepositoryArgs, RepositoryInfo } from "../../../../shared/changes/contract/forge.ts";
-import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
-import { type Branches, type Forge, isSameName } from "../../../../shared/changes/forge/forge.ts";
-import { repositoryName } from "../../../../shared/changes/forge/repository-name.ts";
+import { withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import type { Branches, Forge } from "../../../../shared/changes/forge/forge.ts";
+import { repositoryName, addressOf } from "../../../../shared/workflows/contract/repository-names.ts";
 import { HOW_TO_SHOW_TEAMS, hiddenReadingTeams } from "./api/writers.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
-import type { HostContext } from "../../host/context.ts";
+import { isSameName } from "../../../../shared/workflows/contract/forge-events.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { tokenVersion } from "../waits/token.ts";
+import type { WorkspaceContext } from "../context.ts";
+import type { Telemetry } from "../telemetry.ts";
 import { requireTip } from "./fetch.ts";
 import type { Problem } from "./remotes.ts";
 import { refusal } from "./settings.ts";
@@ -115,7 +117,7 @@ export function problemOf(what: string, thrown: unknown): Problem {
 
 export async function watchRepository(
   tools: Tools,
-  { closing, log, telemetry, waits }: Pick<HostContext, "closing" | "log" | "telemetry" | "waits">,
+  { closing, log, telemetry, waits }: Pick<WorkspaceContext, "closing" | "log" | "waits"> & { readonly telemetry: Telemetry },
 ): Promise<void> {
   const { problems: known, settings } = tools.remotes;
   while (!closing.aborted) {

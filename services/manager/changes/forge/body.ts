@@ -1,5 +1,5 @@
 /** Writes the description of a pull request into the repository's template. */
-import { findBlocks } from "../../../../shared/changes/markdown.ts";
+import { findBlocks } from "../../../../shared/core/markdown.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
 import { shorten, withoutMarkers } from "./markdown.ts";
 

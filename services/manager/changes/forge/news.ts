@@ -7,13 +7,14 @@
 import type { Feedback } from "../../../../shared/changes/contract/forge.ts";
 import { asQuotation } from "../../../../shared/changes/contract/forge-text.ts";
 import { readChecks, removalFromMergeQueue } from "./api/checks.ts";
-import { type Forge, type Pull, isSameName } from "../../../../shared/changes/forge/forge.ts";
+import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
 import { unlessStatus } from "../../../../shared/changes/forge/http.ts";
 import { type Remark, type RemarkLocation, remarksOn } from "./api/remarks.ts";
 import { resolvedThreads } from "./api/resolved-threads.ts";
 import { HOW_TO_SHOW_TEAMS, type WriteAccess, writeAccessOf } from "./api/writers.ts";
 import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
+import { isSameName } from "../../../../shared/workflows/contract/forge-events.ts";
 import { unlessGitFails } from "../processes/git.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";

@@ -1,5 +1,6 @@
 /** The remotes of a checkout, chosen and signed in to as its user's Git and `gh` would. */
-import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { addressOf } from "../../../../shared/workflows/contract/repository-names.ts";
 import { parseRemoteRefs } from "../processes/git-output.ts";
 import { type Git, type GitOptions, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import { refusal } from "./settings.ts";

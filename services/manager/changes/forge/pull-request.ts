@@ -8,9 +8,10 @@
  */
 import { z } from "zod";
 import type { ChangeRef, LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
-import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
+import { withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import type { Forge, Pull } from "../../../../shared/changes/forge/forge.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
+import { addressOf } from "../../../../shared/workflows/contract/repository-names.ts";
 import { moveOnto } from "../worktrees/commit.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";

@@ -5,16 +5,11 @@
  * never decides where the token file's content goes.
  */
 import type { ForgeKind } from "../../../../shared/changes/contract/forge.ts";
-import {
-  type Address,
-  addressOf,
-  apiUrl,
-  detectForge,
-  isGitHubCloud,
-} from "../../../../shared/changes/forge/address.ts";
+import { apiUrl, detectForge, isGitHubCloud } from "../../../../shared/changes/forge/address.ts";
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
 import { Api, type ApiSettings, type Patience, unlessStatus } from "../../../../shared/changes/forge/http.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { type Address, addressOf } from "../../../../shared/workflows/contract/repository-names.ts";
 import { parseAssignments } from "../processes/git-output.ts";
 import { type Git, type GitOptions, unlessGitFails } from "../processes/git.ts";
 import type { RunProcess } from "../processes/processes.ts";

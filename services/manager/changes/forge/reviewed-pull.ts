@@ -1,13 +1,9 @@
 /** Fetches a pull request that Cotal did not open, and reports the result of its review as a commit status. */
-import type {
-  CommitStatusArgs,
-  MergeGroup,
-  PullRequestArgs,
-  PullRequestInfo,
-} from "../../../../shared/changes/contract/review-run.ts";
-import { type Forge, type Pull, isFromFork, isSameName } from "../../../../shared/changes/forge/forge.ts";
+import type { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "../../../../shared/changes/contract/review-run.ts";
+import { type Forge, type Pull, isFromFork } from "../../../../shared/changes/forge/forge.ts";
 import { type Patience, unlessStatus } from "../../../../shared/changes/forge/http.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
+import { type MergeGroup, isSameName } from "../../../../shared/workflows/contract/forge-events.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { requireTip } from "./fetch.ts";
 import { workspaceForge } from "./issues.ts";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { RepositoriesArgs, ServedRepository } from "../../../../shared/changes/contract/repositories.ts";
 import { repositoriesOfClone } from "../../../../shared/changes/forge/clone-remotes.ts";
-import { repositoryName } from "../../../../shared/changes/forge/repository-name.ts";
+import { repositoryName } from "../../../../shared/workflows/contract/repository-names.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { WAIT_MS } from "../../host-api.ts";
 import { unlessGitFails } from "../processes/git.ts";

@@ -28,7 +28,7 @@ import { upwards } from "../../../../shared/changes/setup/files.ts";
 import { ErrorCode, notExecuted, systemCode } from "../../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { unlessFailing } from "../../../../shared/core/files.ts";
-import { CLONE_IDS, WORKSPACE_ID, WORKSPACE_UIDS, isInRange } from "../../host/user-ids.ts";
+import { CLONE_IDS, WORKSPACE_ID, WORKSPACE_UIDS, isInRange } from "../../user-ids.ts";
 import { splitFields } from "../processes/git-output.ts";
 
 type Ownership = Pick<Stats, "uid" | "gid" | "mode">;

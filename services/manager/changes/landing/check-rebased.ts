@@ -10,7 +10,7 @@ import { confirmChange } from "../evidence/observe/confirm.ts";
 import { planForChange } from "../evidence/observe/plan.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { doubtLostTests } from "../evidence/compare-runs.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import type { Preparation, WorktreeRecord } from "../worktrees/records.ts";
 import { prepareTemporary, withTemporaryCheckout } from "../worktrees/temporary.ts";
 

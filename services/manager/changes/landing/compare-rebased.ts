@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import { nameFacts } from "../../../../shared/changes/contract/comparison-text.ts";
 import type { TestComparison } from "../../../../shared/changes/contract/evidence.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import {
   asBaseline,
   compareRun,

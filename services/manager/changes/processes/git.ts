@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
-import { NESTED_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
+import { NESTED_WORKTREE_FOLDER } from "../../../../shared/agents/programs/worktree-folder.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import {
   GIT_PARAMETERS,

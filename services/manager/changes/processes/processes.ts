@@ -32,14 +32,15 @@ import { readScript } from "../../../../shared/core/scripts.ts";
 import type { AgentUsers } from "../../host/users.ts";
 import { killDescendants, markerOf } from "../../runner/descendants.ts";
 import { signalGroup } from "../../runner/drivers/child.ts";
-import { type CommandLine, inSharedWorkspace } from "../../runner/shared-workspace.ts";
+import { inSharedWorkspace } from "../../runner/shared-workspace.ts";
 import { OutputTail } from "./output.ts";
 import type { SandboxLimits } from "../../../../shared/agents/sandbox/settings.ts";
 import { killListed } from "../../host/leftovers.ts";
-import { WORKSPACE_ID } from "../../host/user-ids.ts";
+import { WORKSPACE_ID } from "../../user-ids.ts";
 import type { OsUser } from "../../runner/control/protocol.ts";
 import { cloneIdOf } from "../isolation/ownership.ts";
 import { restoreTemporaryFiles } from "../../host/temporary-files.ts";
+import type { CommandLine } from "../../sandbox/confine.ts";
 
 /** A process that prints more than this is stopped. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -72,7 +73,7 @@ export type ProcessRequest = CommandLine & {
   readonly asManager?: boolean;
   /** Set if it changes no file, ref or entry of an index. See `recent-reads.ts`. */
   readonly isReadOnly?: boolean | undefined;
-  /** Confines a process outside a sandboxed worktree. See `../../sandbox/worktree.ts`. */
+  /** Confines a process outside a sandboxed worktree. See `sandboxes.ts`. */
   readonly sandbox?: SandboxLimits | undefined;
   readonly timeoutMs: number;
   /** How much of the end of each output stream to keep. */

@@ -4,7 +4,7 @@ import { lstatSync, readdirSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { isWithin } from "../../../../shared/core/paths.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 
 /** What tools write whenever they run, such as `.cache` and `app.tsbuildinfo`. */
 const CACHE = /^(?:\.cache|\.tmp|\.vite.*|__pycache__|.*\.tsbuildinfo)$/;

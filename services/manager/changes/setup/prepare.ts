@@ -1,7 +1,7 @@
 /** Gives a new worktree what the user's checkout has besides its tracked files: submodules, hooks and dependencies. */
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, normalize } from "node:path";
-import { cacheOf, NESTED_WORKTREE_FOLDER, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { cacheOf, NESTED_WORKTREE_FOLDER, scratchOf } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { decodeText } from "../../../../shared/core/text-file.ts";
@@ -13,7 +13,7 @@ import { splitFields } from "../processes/git-output.ts";
 import { gitCommand } from "../processes/git.ts";
 import { reuseCargoBuild, storeCargoBuild } from "./cargo-builds.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./index.ts";
 import { withoutFinalSlash } from "../../../../shared/changes/setup/files.ts";
 import type { Site, Variables } from "../../../../shared/changes/setup/site.ts";

@@ -12,7 +12,6 @@ import { pause } from "../../../../shared/core/async/wait.ts";
 import { CotalError, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
-import type { JobRequest } from "../../host-api.ts";
 import type { Problem } from "../forge/remotes.ts";
 import type { ForgeSettings } from "../forge/settings.ts";
 import { type DiskSettings, type DiskUse, measureDisk } from "./disk.ts";
@@ -21,6 +20,7 @@ import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
 import { isOutage, isRateLimit, withOutageCode } from "./outage.ts";
 import { SetupError, outageOf } from "./registry.ts";
 import type { CheckoutOwner } from "../worktrees/records.ts";
+import type { JobRequest } from "../host-api.ts";
 
 /** How often a waiting step looks at the token's file or the volume. That sends no request. */
 const CHECK_MS = pollInterval(2000);

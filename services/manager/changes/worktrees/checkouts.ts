@@ -1,7 +1,7 @@
 /** Creates, resets and deletes the directory of a Git worktree. */
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { CHECKOUT_FILE, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { CHECKOUT_FILE, scratchOf } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
@@ -13,13 +13,14 @@ import type { StatusEntry } from "../processes/git-output.ts";
 import { type Git, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import type { Remotes } from "../forge/remotes.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
-import type { Worktree, WorktreeRecord } from "./records.ts";
+import type { WorktreeRecord } from "./records.ts";
 import type { Reservations } from "./resources/reservations.ts";
 import type { Teardowns } from "./resources/teardown.ts";
 import type { SpareFiles } from "./spare-files.ts";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import type { Clones } from "../isolation/clones.ts";
 import type { ReadVariables } from "../../variables.ts";
+import type { Worktree } from "../../host/worktrees.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */

@@ -61,3 +61,7 @@ export function worktreeEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSe
 export function worktreeAgentEnvironment(env: NodeJS.ProcessEnv, worktree: WorktreeSettings): Variables {
   return withVariables(worktreeEnvironment(env, worktree), { [GIT_PARAMETERS]: wrappedHooksParameter(worktree.path) });
 }
+
+/** `settings` are from `settingsOf`. The manager's PATH comes last, so that the agent program still finds what it needs. */
+export const agentVariablesIn = (own: NodeJS.ProcessEnv, settings: object): Variables =>
+  withVariables({ PATH: own["PATH"] }, worktreeAgentEnvironment(own, settings as WorktreeSettings));

@@ -5,7 +5,7 @@
  * such as `web/node_modules/`, which ends with `/` and stands for everything in it.
  */
 import { join } from "node:path";
-import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";

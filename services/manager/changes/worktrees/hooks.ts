@@ -19,11 +19,11 @@ import { join } from "node:path";
 import { singleQuote } from "../../../../shared/agents/programs/git-variables.ts";
 import { readScript, shellScript } from "../../../../shared/core/scripts.ts";
 import { wrapperDirectory } from "../../sandbox/repository.ts";
+import type { Worktree } from "../../host/worktrees.ts";
 import type { ConfiguredHook } from "../processes/configured-hooks.ts";
 import { splitFields } from "../processes/git-output.ts";
 import { type Git, gitProgram } from "../processes/git.ts";
 import { wrappedHooksParameter } from "./hook-settings.ts";
-import type { Worktree } from "./records.ts";
 
 const SCRIPTS = "services/manager/changes/worktrees/scripts";
 /** Such as `pre-commit` or `p4-changelist`, but not `pre-commit.sample`. */

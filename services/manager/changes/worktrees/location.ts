@@ -5,7 +5,7 @@
  * worktrees of a project that uses Express go in a visible directory instead. Other projects add nothing to the home directory.
  */
 import { chmodSync, mkdirSync, realpathSync, statSync } from "node:fs";
-import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
+import { worktreeFolder } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { unlessFailing } from "../../../../shared/core/files.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
 import type { Checkout, Tools } from "./checkouts.ts";

@@ -10,10 +10,8 @@ import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
 import { Shell } from "../../../../shared/changes/setup/shell.ts";
+import { Worktree } from "../../host/worktrees.ts";
 import { Resources } from "./resources/variables.ts";
-
-export const Worktree = z.object({ name: z.string(), branch: z.string(), path: z.string(), repository: z.string() });
-export type Worktree = z.infer<typeof Worktree>;
 
 /** `commit` is a change's last commit, and `as` the commit that stands for it on the target branch. */
 const Landing = z.object({
@@ -70,7 +68,7 @@ export const SandboxRecord = z.object({ hosts: z.array(z.string()).readonly().op
 /** `hidden` are the files of the user's checkout that the sandbox hides. `isAccepted` stands for `--trust`. */
 export const UntrustedRecord = z.object({ hidden: z.array(z.string()), isAccepted: z.literal(true).optional() });
 
-/** A field that must survive a move to another manager also belongs in `PortableRecord` of `../../assignments/rows.ts`. */
+/** A field that must survive a move to another manager also belongs in `PortableRecord` of `../assignments/rows.ts`. */
 export const WorktreeRecord = Worktree.extend({
   ...Preparation.shape,
   v: z.literal(1),

@@ -1,7 +1,7 @@
 /** Measures the disk space of worktrees. That can take longer than a request may, so results are kept for the next one. */
 import { existsSync } from "node:fs";
 import pLimit from "p-limit";
-import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import type { Git } from "../processes/git.ts";
 import type { WorktreeRecord } from "./records.ts";

@@ -14,7 +14,7 @@ import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
+import { worktreeFolder } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
@@ -26,9 +26,9 @@ import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/fol
 import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import type { ReuseRequest, WantedFile } from "../../runner/reuse/main.ts";
 import { ownGitDirectory } from "../../sandbox/repository.ts";
+import type { Worktree } from "../../host/worktrees.ts";
 import type { Git } from "../processes/git.ts";
 import { canHavePlainFiles, listPlainFiles } from "./plain-files.ts";
-import type { Worktree } from "./records.ts";
 
 /** The size of Git's index at about 5,000 files. A smaller checkout is written faster than it can be verified. */
 const LARGE_INDEX_BYTES = 512 * 1024;

@@ -7,7 +7,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../shared/agents/programs/worktree-folder.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { listSubmodules } from "./checkouts.ts";

@@ -1,6 +1,6 @@
 /** Checkouts that exist for a part of one step, such as the check of a rebased change. */
 import { join } from "node:path";
-import type { Copy } from "../../sandbox/worktree.ts";
+import type { Copy } from "../processes/sandboxes.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
 import { chooseFolder } from "./location.ts";

@@ -23,8 +23,8 @@ import { wrapHooks } from "./hooks.ts";
 import { chooseFolder } from "./location.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
-import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
-import { Worktree, type WorktreeRecord, type WorktreeRecords } from "./records.ts";
+import { worktreeFolder } from "../../../../shared/agents/programs/worktree-folder.ts";
+import type { WorktreeRecord, WorktreeRecords } from "./records.ts";
 import { saveEdits } from "./saved-edits.ts";
 import { confineUntrusted } from "./untrusted.ts";
 import { setUpWorktree } from "./resources/set-up.ts";
@@ -34,6 +34,7 @@ import { hasOwnDirectory } from "../../sandbox/repository.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
 import { syncBranch } from "../isolation/transfer.ts";
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { Worktree } from "../../host/worktrees.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &

@@ -56,7 +56,7 @@ function groupByRun(agents: readonly Agent[]): Map<string, Agent[]> {
   return groups;
 }
 
-function idleTimer({ jobs }: HostContext): (agent: Agent, runId: string) => number {
+function idleTimer({ agentWorktrees }: HostContext): (agent: Agent, runId: string) => number {
   /** A turn can begin and end between two calls. */
   const turnsSeen = new WeakMap<Agent, number | undefined>();
   return (agent, runId) => {
@@ -65,7 +65,7 @@ function idleTimer({ jobs }: HostContext): (agent: Agent, runId: string) => numb
       const status = agent.readyRunner?.status();
       const isSuspended = status?.state === "paused" && suspension !== undefined;
       const isIdle = (status?.state === "idle" || isSuspended) && status.turns === turnsSeen.get(agent);
-      if (!isIdle || agent.viewers > 0 || jobs.isWorking(adoptedBy)) agent.activeAt = performance.now();
+      if (!isIdle || agent.viewers > 0 || agentWorktrees.isWorking(adoptedBy)) agent.activeAt = performance.now();
       turnsSeen.set(agent, status?.turns);
     }
     return performance.now() - agent.activeAt;

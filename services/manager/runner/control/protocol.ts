@@ -4,7 +4,6 @@
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
 import type { AgentActivity, SteerAnswer } from "../../../../shared/agents/contract/activity.ts";
-import type { WorktreeSettings } from "../../changes/worktrees/environment.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
 import type { ProcessIdentity } from "../../../../shared/daemon/process/process-identity.ts";
@@ -28,8 +27,8 @@ export type Launch = {
   readonly access: AgentAccess;
   /** The agent's absolute working directory. */
   readonly cwd: string;
-  /** Decides the environment of an agent that has a worktree. */
-  readonly worktree?: WorktreeSettings | undefined;
+  /** Decides the environment of an agent that has a worktree. Only the application reads it. */
+  readonly worktree?: object | undefined;
   /** The repository's instructions that the program does not read by itself. `startRunner` collects them. */
   readonly project?: ProjectInstructions | undefined;
   /** Needed if the persona has a sandbox. */

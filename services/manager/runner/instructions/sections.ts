@@ -4,7 +4,7 @@
  *
  * A section is the smallest part that is left out, because a sentence can mean something else without those around it.
  */
-import { findBlocks } from "../../../../shared/changes/markdown.ts";
+import { findBlocks } from "../../../../shared/core/markdown.ts";
 
 /** Such as `@style.md` at the start of a line or after a space, without any punctuation that follows it. */
 const IMPORT = /(?<=^|\s)@([\w.][^\s`]*\w)/g;

@@ -11,7 +11,7 @@ import { areConcurrent } from "../../../../shared/workflows/language/engine/jour
 import type { JournalEntry, WaitEvent } from "../../../../shared/workflows/language/types.ts";
 import type { Cursor, PostsRow } from "../../../../shared/workflows/rows/runs.ts";
 import type { EffectContext } from "../effect.ts";
-import { ignoreRejection } from "../failures.ts";
+import { ignoreRejection } from "../../runs/failures.ts";
 import { lossAfter, positionOfNextPost } from "./next-post.ts";
 import {
   type Wait,

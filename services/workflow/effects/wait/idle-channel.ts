@@ -2,7 +2,7 @@
 import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
 import type { WaitEvent } from "../../../../shared/workflows/language/types.ts";
 import type { Watch } from "../../../../shared/workflows/rows/runs.ts";
-import type { ChannelAccess } from "../../driver/admission.ts";
+import type { ChannelAccess } from "../../runs/admission.ts";
 import { nextMatch } from "../../store/watcher.ts";
 import type { EffectContext } from "../effect.ts";
 import { watchFor } from "./post-watch.ts";

@@ -4,13 +4,14 @@ import { type CotalMessage, readDelivery } from "../../../../shared/messaging/co
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import { areConcurrent } from "../../../../shared/workflows/language/engine/journal.ts";
 import { type Cursor, type Watch, chainOf } from "../../../../shared/workflows/rows/runs.ts";
-import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
+import { type ChannelAccess, checkAdmission } from "../../runs/admission.ts";
 import { nextMatch, textOf } from "../../store/watcher.ts";
+import { lastPost } from "../../store/store.ts";
 import type { EffectContext } from "../effect.ts";
 import { resolveSender } from "./awaited-actor.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
 import { claimPost } from "./post-claims.ts";
-import { inheritedPosts, lastPost, parentOf } from "./post-cursors.ts";
+import { inheritedPosts, parentOf } from "./post-cursors.ts";
 import { watchFor } from "./post-watch.ts";
 import { type Observation, Position, type WaitRequest, type WaitResult } from "./types.ts";
 

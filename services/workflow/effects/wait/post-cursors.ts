@@ -4,14 +4,13 @@
  */
 import { areConcurrent, isWithin } from "../../../../shared/workflows/language/engine/journal.ts";
 import { type StoredEntry, leaderNext } from "../../../../shared/core/broker/storage/leader.ts";
-import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { type JournalEntry, keyOf } from "../../../../shared/workflows/language/index.ts";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../../shared/workflows/rows/runs.ts";
-import type { Store } from "../../store/store.ts";
+import { type Store, lastPost } from "../../store/store.ts";
 import type { EffectContext } from "../effect.ts";
 import type { Position } from "./types.ts";
 
@@ -28,8 +27,6 @@ export async function inheritedPosts({ workflow }: Store, row: RunRow): Promise<
   return posts ?? { chains: [], queues: {} };
 }
 
-export const lastPost = async ({ nc, space }: Store): Promise<number> =>
-  (await streamState(nc, spaceNames(space).chat)).lastSeq;
 
 /** The latest entry of each step, in the order in which the steps began. */
 export function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {

@@ -4,7 +4,7 @@ import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import type { WaitEvent } from "../../../../shared/workflows/language/types.ts";
 import type { Watch } from "../../../../shared/workflows/rows/runs.ts";
-import type { ChannelAccess } from "../../driver/admission.ts";
+import type { ChannelAccess } from "../../runs/admission.ts";
 import type { EffectContext } from "../effect.ts";
 import { channelDenied } from "../post.ts";
 

@@ -1,10 +1,11 @@
 /** Decides which posts count for a new `wait`. The result is a `Position`, which is recorded with its pending step. */
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { EffectContext } from "../effect.ts";
-import { ignoreRejection } from "../failures.ts";
+import { ignoreRejection } from "../../runs/failures.ts";
+import { lastPost } from "../../store/store.ts";
 import { continuedPosition, eventIdOf } from "./continued-position.ts";
 import { lossAfter } from "./next-post.ts";
-import { branchCursor, lastPost, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
+import { branchCursor, lastSeenAt, parentOf, queueCursor } from "./post-cursors.ts";
 import { Position, type WaitRequest } from "./types.ts";
 
 /** The sequence of the newest post. */

@@ -8,7 +8,7 @@
 import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { LIMITS } from "../../../../shared/workflows/language/limits.ts";
 import type { EffectOutcome } from "../../../../shared/workflows/language/types.ts";
-import { checkAdmission } from "../../driver/admission.ts";
+import { checkAdmission } from "../../runs/admission.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "../effect.ts";
 import { observeDown } from "./agent-down.ts";
 import { observeIdle } from "./idle-channel.ts";

@@ -1,6 +1,6 @@
 /**
  * Configuration of durable consumers (§8). Those for journal commands and pools are in
- * `services/provisioner/actions/consumers.ts`.
+ * `services/provisioner/goal-store/consumers.ts`.
  *
  * Invariants
  * 1. All are pull consumers with explicit acks and unlimited redelivery, so no message is abandoned.

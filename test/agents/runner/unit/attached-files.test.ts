@@ -9,7 +9,7 @@ import {
   describeFile,
   readsAttachedFiles,
 } from "../../../../services/manager/runner/prompts/attached-files.ts";
-import { UPLOADS, openStaging } from "../../../../services/manager/transfers/staging.ts";
+import { UPLOADS, openStaging } from "../../../../services/manager/host/staging.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "cotal-files-"));
 const place = { dir, launch: { persona: {}, cwd: dir }, command: { env: {} } };

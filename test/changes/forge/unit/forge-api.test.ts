@@ -1,17 +1,18 @@
 /** The client of the forges' APIs, against the stand-in for GitHub, and the text of a pull request. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { workspaceHandlers } from "../../../../services/manager/routing/workspace.ts";
+import { workspaceHandlers } from "../../../../services/manager/changes/routing/commands.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import { updateBody, writeBody } from "../../../../services/manager/changes/forge/body.ts";
 import { FORGE_SETTINGS } from "../../../../services/manager/changes/forge/settings.ts";
-import { addressOf, apiUrl, detectForge } from "../../../../shared/changes/forge/address.ts";
+import { apiUrl, detectForge } from "../../../../shared/changes/forge/address.ts";
 import { readChecks, removalFromMergeQueue } from "../../../../services/manager/changes/forge/api/checks.ts";
 import { readAddedLabels } from "../../../../shared/changes/forge/label-events.ts";
 import { remarksOn } from "../../../../services/manager/changes/forge/api/remarks.ts";
 import { writeAccessOf } from "../../../../services/manager/changes/forge/api/writers.ts";
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
 import { Api } from "../../../../shared/changes/forge/http.ts";
+import { addressOf } from "../../../../shared/workflows/contract/repository-names.ts";
 import { type Answer, startGitHub } from "../../support/github.ts";
 
 const author = (login: string, association = "NONE") => ({ author: login, association, isOfficialReviewer: false });

@@ -4,7 +4,7 @@ import { planSource } from "../../../../cli/changes/plan/program.ts";
 import { quotePart } from "../../../../services/manager/changes/forge/markdown.ts";
 import { closedIssues } from "../../../../shared/changes/contract/forge-text.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 
 const TASK_SOURCE = readWorkflow("workflows/templates/do.js").source;

@@ -1,7 +1,7 @@
 /** Unfinished work that is stored, or checked out again from its branch as after a move. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { PortableRecord } from "../../../../services/manager/assignments/rows.ts";
+import { PortableRecord } from "../../../../services/manager/changes/assignments/rows.ts";
 import { snapshotProblem } from "../../../../services/manager/changes/worktrees/saved-edits.ts";
 import { createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { planSource } from "../../../../cli/changes/plan/program.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { LIMITS } from "../../../../shared/workflows/language/index.ts";
 import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
 import { releasedDo } from "../../support/released-workflows.ts";

@@ -1,7 +1,7 @@
 /** Reviewers, and the comment of `cotal review`, are told what the check did not run. */
 import { expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 
 const notRun = [{ path: "a.js", ranges: [{ first: 4, last: 5 }] }];

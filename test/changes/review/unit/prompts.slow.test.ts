@@ -1,7 +1,7 @@
 /** What the coder and the reviewer are told about each other's work, and about the evidence. */
 import { describe, expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 import { findingWith, refusal } from "../../support/reviews.ts";
 

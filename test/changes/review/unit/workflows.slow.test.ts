@@ -4,7 +4,7 @@ import { commentText } from "../../../../services/manager/changes/forge/issues.t
 import { CommentArgs } from "../../../../shared/changes/contract/forge.ts";
 import { describeReview } from "../../../../shared/changes/contract/review-text.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 import { TESTS, findingWith, refusal } from "../../support/reviews.ts";
 

@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 import { reportEnd } from "../../../../cli/changes/commands/do.ts";
 import { conversationOf } from "../../../../cli/changes/task/conversation.ts";
 import { optionsOf } from "../../../../cli/changes/task/earlier.ts";
-import { baseDescriber, stepDetail } from "../../../../cli/workflows/run/progress.ts";
+import { stepDetail } from "../../../../cli/workflows/run/progress.ts";
+import { baseDescriber } from "../../../../cli/changes/progress/step-views.ts";
 import { changeWith, stepsOf } from "../../support/changes.ts";
 
 test("the conversation has every speaker in order, and is marked if it is cut", () => {

@@ -1,7 +1,7 @@
 /** The workflow of `cotal do` with a coder's questions, the user's own edits, and notes that state a rule. */
 import { describe, expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 
 const PROGRAM = compile(readWorkflow("workflows/templates/do.js").source);

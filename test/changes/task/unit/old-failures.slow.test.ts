@@ -1,7 +1,7 @@
 /** What the workflows do with a change whose tests failed before it. */
 import { expect, test } from "vitest";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 

@@ -8,7 +8,7 @@ import { describeStep } from "../../../../cli/changes/progress/step-text.ts";
 import { trackRecentWork } from "../../../../services/manager/runner/drivers/acp/recent-work.ts";
 import { createRedactor } from "../../../../services/manager/runner/secrets/redact.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 import { Simulator } from "../../../../shared/workflows/language/simulation/simulator.ts";
 import { editedDo } from "../../support/released-workflows.ts";

@@ -7,7 +7,7 @@ import { chooseWorkflow, withCurrentBuiltIn } from "../../../../cli/changes/task
 import { createOutput } from "../../../../cli/core/output/output.ts";
 import { findWorkflows } from "../../../../cli/workflows/run/find-workflows.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 import { type Files, writeFiles } from "../../../support/changes/repository.ts";
 import { editedDo, releasedDo } from "../../support/released-workflows.ts";

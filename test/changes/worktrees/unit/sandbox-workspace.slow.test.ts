@@ -9,7 +9,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { confine } from "../../../../services/manager/sandbox/confine.ts";
 import { isDirectory, realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { processRunner } from "../../../../services/manager/changes/processes/processes.ts";
-import { withSandboxes } from "../../../../services/manager/sandbox/worktree.ts";
+import { withSandboxes } from "../../../../services/manager/changes/processes/sandboxes.ts";
 import type { SandboxLimits } from "../../../../shared/agents/sandbox/settings.ts";
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";

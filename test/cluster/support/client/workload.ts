@@ -1,5 +1,5 @@
 /** The work that a client requests, other than sign-ins and revocations. */
-import { agentsOf } from "../../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../../exports/source/agents.ts";
 import { approvalsOf } from "../../../../shared/checkpoints/client/approvals.ts";
 import { z } from "../../../../shared/sdk/endpoint/index.ts";
 import { CotalError, ErrorCode, type InboxItem, Outcome, type Sent } from "../../../../shared/sdk/index.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { approvalsOf } from "../../../../shared/checkpoints/client/approvals.ts";
 import { isCode } from "../../../../shared/core/broker/errors.ts";
-import { agentsOf } from "../../../../shared/sdk/agents/agents.ts";
+import { agentsOf } from "../../../../exports/source/agents.ts";
 import { ErrorCode } from "../../../../shared/sdk/index.ts";
 import { plannedTask } from "../../../support/agents/coding-agent.ts";
 import { until } from "../../../support/until.ts";

@@ -1,6 +1,6 @@
 /** Getters, private members and own conversions, and the advice for what a language lacks. */
 import { expect, test } from "vitest";
-import { check } from "../../../../shared/changes/language/program.ts";
+import { check } from "../../../../shared/application/language.ts";
 import { sampleInNode } from "../../support/workflow-builtins.ts";
 import { TestHost, evaluate } from "../../support/workflow-engine.ts";
 

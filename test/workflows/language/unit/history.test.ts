@@ -1,6 +1,6 @@
 /** Timelines, migrations and forks. */
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { describeSteps, planFork, planMigration } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
 import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/index.ts";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../../shared/application/language.ts";
 import { LIMITS } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate } from "../../support/workflow-engine.ts";
 

@@ -1,6 +1,6 @@
 /** The option `jsonSchema` of `ask` and `cotal.request`, in the engine and in simulations. */
 import { expect, test } from "vitest";
-import { check } from "../../../../shared/changes/language/program.ts";
+import { check } from "../../../../shared/application/language.ts";
 import { TRIAGE } from "../../../requests/support/json-schemas.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

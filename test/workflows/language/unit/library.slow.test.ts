@@ -1,6 +1,6 @@
 /** JavaScript's library in workflows, and where old runs and the standard language differ from it. */
 import { afterEach, expect, test, vi } from "vitest";
-import { check } from "../../../../shared/changes/language/program.ts";
+import { check } from "../../../../shared/application/language.ts";
 import { sampleInNode } from "../../support/workflow-builtins.ts";
 import { TestHost, evaluate } from "../../support/workflow-engine.ts";
 

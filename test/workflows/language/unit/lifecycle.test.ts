@@ -1,7 +1,7 @@
 /** Clean-ups, continuing as a new run, and child runs, in the engine and in a simulation. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import {
   type JournalEntry,
   dryRun,

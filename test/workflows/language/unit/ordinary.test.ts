@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/index.ts";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../../shared/application/language.ts";
 import { type Program, foldJournal } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

@@ -1,6 +1,6 @@
 /** Which migrations would perform a finished step again. */
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { planMigration } from "../../../../shared/workflows/language/index.ts";
 import { findRepeats } from "../../../../services/workflow/commands/find-repeats.ts";
 import { TestHost } from "../../support/workflow-engine.ts";

@@ -1,7 +1,7 @@
 /** Stopping and resuming runs. */
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile, STEPS } from "../../../../shared/application/language.ts";
 import {
   type EffectOutcome,
   type Execution,
@@ -9,7 +9,6 @@ import {
   assertPins,
   resolvePins,
 } from "../../../../shared/workflows/language/index.ts";
-import { STEPS } from "../../../../shared/changes/language/steps.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../../support/random/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";

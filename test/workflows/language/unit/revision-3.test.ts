@@ -1,7 +1,6 @@
 /** The corrections of revision 3, and that they leave earlier runs as they were. */
 import { expect, test } from "vitest";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
-import { STEPS } from "../../../../shared/changes/language/steps.ts";
+import { check, compile, STEPS } from "../../../../shared/application/language.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const EARLIER = { revision: 2 };

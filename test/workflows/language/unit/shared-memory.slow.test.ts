@@ -1,7 +1,7 @@
 /** The memory limit that all runs in a process share. */
 import { expect, onTestFinished, test } from "vitest";
 import { never } from "../../../../shared/workflows/language/engine/walk.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { type Execution, describeSteps } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

@@ -1,7 +1,7 @@
 /** What the same program observes in the default language and in the standard one, and `once`. */
 import { hash } from "node:crypto";
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { planFork, planMigration } from "../../../../shared/workflows/language/index.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";

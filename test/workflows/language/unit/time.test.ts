@@ -1,6 +1,6 @@
 /** The time that a program reads after an outage, and pauses that are already over. */
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { type Pins, planFork } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

@@ -1,6 +1,6 @@
 /** A program cannot hide an error that JavaScript would not raise. */
 import { expect, test } from "vitest";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../../shared/application/language.ts";
 import { sampleInNode } from "../../support/workflow-builtins.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 

@@ -1,6 +1,6 @@
 /** The errors that are found before a program runs. */
 import { expect, test } from "vitest";
-import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { check, compile } from "../../../../shared/application/language.ts";
 import { LIMITS, formatDiagnostic } from "../../../../shared/workflows/language/index.ts";
 
 /** A warning's code ends with `?`. */

@@ -1,7 +1,7 @@
 /** Pure code: its meaning, the library, run-time errors and limits. */
 import { expect, test } from "vitest";
 import { longOnly } from "../../../support/harness/long-only.ts";
-import { compile } from "../../../../shared/changes/language/program.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import { nextMacrotask } from "../../../../shared/workflows/language/runtime/eventual.ts";
 import { assertPatternsMatchNode } from "../../support/regexp-differential.ts";
 import { TEST_SEED, runs } from "../../../support/random/seeded.ts";

@@ -12,7 +12,7 @@ import { delimiter, join } from "node:path";
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { findProgram } from "../../../../../shared/changes/setup/files.ts";
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
-import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../../shared/agents/programs/worktree-folder.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
 import { readScript, shellScript } from "../../../../../shared/core/scripts.ts";
 import { type Place, contentOf, emptyFolder, folderOf, listReports, writeFile } from "./files.ts";

@@ -1,8 +1,8 @@
 /** Writes and reads the files of test reports. That happens with the check's rights, because it can replace them with links. */
 import { join } from "node:path";
-import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../../shared/agents/programs/worktree-folder.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
 import type { Git } from "../../processes/git.ts";
 import type { Producer } from "../../processes/stream-text.ts";
 

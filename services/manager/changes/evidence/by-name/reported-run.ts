@@ -5,7 +5,7 @@ import type { CheckRun } from "../../../../../shared/changes/contract/evidence.t
 import { printable } from "../../../../../shared/changes/contract/printable.ts";
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
 import { workspaceEnvironment } from "../../processes/environment.ts";
 import { GitError } from "../../processes/git.ts";
 import { type Tools, commandDirectory } from "../../worktrees/checkouts.ts";

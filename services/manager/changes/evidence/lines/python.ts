@@ -1,6 +1,6 @@
 /** Measures Python, with any test runner. `scripts/record-lines.py` says how. */
 import { delimiter, join } from "node:path";
-import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
+import { scratchOf } from "../../../../../shared/agents/programs/worktree-folder.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
 import { readScript, shellScript } from "../../../../../shared/core/scripts.ts";
 import { type Events, partsFromEvents } from "./events.ts";

@@ -1,7 +1,7 @@
 /** What the code for each language gets and returns when the lines of a check are measured. */
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
 import type { Git } from "../../processes/git.ts";
 import type { Producer } from "../../processes/stream-text.ts";
 import { type Language, languageOf } from "../observe/file-kinds.ts";

@@ -12,7 +12,7 @@ import { digestHex, digestOf } from "../../../../../shared/core/contract/canonic
 import { ErrorCode, toCotalError } from "../../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
 import { createKeyedQueue } from "../../../../../shared/core/async/keyed-queue.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
 import { type Tools, discardChanges } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
 import { prepareTemporary, withTemporaryCheckout } from "../../worktrees/temporary.ts";

@@ -1,6 +1,7 @@
 /** Reads what people and bots have written on a pull request: comments, reviews, and comments on lines. */
 import { z } from "zod";
-import { Comment, type Forge, MARKER, Text, listOf } from "../../../../../shared/changes/forge/forge.ts";
+import { Comment, type Forge, Text, listOf } from "../../../../../shared/changes/forge/forge.ts";
+import { MARKER } from "../../../../../shared/workflows/contract/forge-events.ts";
 
 const Authored = Comment.extend({ author_association: Text });
 const Review = Authored.extend({

@@ -1,7 +1,8 @@
 /** Finds out who may write to a repository, because only their comments may instruct a coder. */
 import { z } from "zod";
-import { type Forge, User, isSameName, listOf } from "../../../../../shared/changes/forge/forge.ts";
+import { type Forge, User, listOf } from "../../../../../shared/changes/forge/forge.ts";
 import { unlessStatus } from "../../../../../shared/changes/forge/http.ts";
+import { isSameName } from "../../../../../shared/workflows/contract/forge-events.ts";
 import type { Remark } from "./remarks.ts";
 
 const WRITE_ACCESS = ["write", "admin", "owner"];

@@ -12,8 +12,8 @@ import type { TeamCommand } from "../../../../../shared/agents/files/team-comman
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../../shared/core/contract/errors.ts";
 import type { Log } from "../../../../../shared/daemon/process/log.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
-import type { Telemetry } from "../../../telemetry.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
+import type { Telemetry } from "../../telemetry.ts";
 import { describeFailure } from "../../processes/commands.ts";
 import { type Tools, addCheckout, commandDirectory, discardCheckout } from "../checkouts.ts";
 import type { WorktreeRecords } from "../records.ts";

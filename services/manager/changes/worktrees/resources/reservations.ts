@@ -12,7 +12,7 @@ import { digestHex, digestOf } from "../../../../../shared/core/contract/canonic
 import { parseJson } from "../../../../../shared/core/contract/json.ts";
 import type { Log } from "../../../../../shared/daemon/process/log.ts";
 import { writePrivateInSharedFolder } from "../../../../../shared/identity/keys/folder.ts";
-import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Copy } from "../../processes/sandboxes.ts";
 import { SandboxRecord, UntrustedRecord } from "../records.ts";
 import { PortRanges } from "./ports.ts";
 import { Resources, newResourceId } from "./variables.ts";

@@ -9,7 +9,7 @@ import { waitAtMost } from "../../../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
 import type { Log } from "../../../../../shared/daemon/process/log.ts";
-import type { Telemetry } from "../../../telemetry.ts";
+import type { Telemetry } from "../../telemetry.ts";
 import type { Reservation, Reservations } from "./reservations.ts";
 
 /** How long `runBriefly` waits. */

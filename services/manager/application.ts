@@ -1,0 +1,7 @@
+/** Registers the application with the manager. */
+import { CODING, CODING_SETTINGS } from "./changes/application.ts";
+import type { ManagerApplication } from "./extension.ts";
+
+export const APPLICATION: ManagerApplication | undefined = CODING;
+
+export const ADDED_SETTINGS = { ...CODING_SETTINGS };
