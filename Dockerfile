@@ -26,6 +26,7 @@ RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts 
 FROM tools AS web
 COPY shared ./shared
 COPY cli ./cli
+COPY coding ./coding
 COPY console ./console
 RUN node node_modules/vite/bin/vite.js build console/web
 
@@ -35,6 +36,7 @@ COPY shared ./shared
 COPY services ./services
 COPY launcher ./launcher
 COPY cli ./cli
+COPY coding ./coding
 COPY console/server ./console/server
 RUN node scripts/build/image.ts /built
 
@@ -46,14 +48,14 @@ COPY shared ./shared
 COPY services ./services
 COPY launcher ./launcher
 COPY cli ./cli
+COPY coding ./coding
 COPY console/server ./console/server
 COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
-COPY workflows ./workflows
 COPY examples/demo ./examples/demo
 COPY examples/workflows ./examples/workflows
 # The daemons report this digest, so that cotal doctor finds containers of different builds.
-RUN find shared services -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-12 >.cotal-build
+RUN find shared services coding -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-12 >.cotal-build
 # Adds dist/, and replaces each program's source file, such as services/auth/main.ts, with a link to its build.
 COPY --from=programs /built ./
 # Make the files readable regardless of the checkout's umask. Docker copies each file that chmod touches.

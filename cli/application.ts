@@ -1,5 +1,5 @@
 /** Registers the application with the CLI. The console's server, which uses some of the CLI's code, imports this too. */
-import { CODING } from "./changes/application.ts";
+import { CODING } from "../coding/cli/application.ts";
 import { registerApplication } from "./extension.ts";
 
 registerApplication(CODING);

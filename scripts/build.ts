@@ -30,7 +30,7 @@ if (values["js-only"] !== true) {
 }
 
 function emitDeclarations(): void {
-  for (const config of ["tsconfig.declarations.json", "workflows/tsconfig.json"])
+  for (const config of ["tsconfig.declarations.json", "coding/workflows/tsconfig.json"])
     compileDeclarations(config, join(dir, "types"));
   // A doc comment names a manual page by its path in the package. An editor needs a link relative to the file.
   for (const file of globSync(join(dir, "types", "**", "*.d.ts"))) {

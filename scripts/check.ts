@@ -26,7 +26,7 @@ const TSC = ["tsc", "--checkers", "1"];
 
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   types: [...TSC, "--noEmit", "-p", "tsconfig.source.json"],
-  "workflow types": [...TSC, "-p", "workflows"],
+  "workflow types": [...TSC, "-p", "coding/workflows"],
   "web types": [...TSC, "-p", "console/web"],
   lint: ["oxlint", "--deny-warnings"],
   format: ["oxfmt", "--check"],

@@ -9,8 +9,8 @@ files=$(cat)
 exec 3>&1 >&2
 
 CHROMIUM_TESTS='^test/(browser/|site/.*\.long\.|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
-GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
-LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
+GITEA_TESTS='^test/(coding|container|deploy|package|webhooks)/.*\.(slow|long)\.'
+LANGUAGE_TESTS='^test/(coding/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
 A2A_FRAMEWORK_TESTS='^test/agents/a2a/.*\.long\.'
 NATS_PYTHON_TESTS='^test/(conformance/python-client|user-services/unattended|container/long/services-and-mcp)\.'
 NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote|container/long/machines)'

@@ -1,5 +1,5 @@
 /** Registers the application's steps with the program behind the scripts in `deploy/`. */
-import { SETUP_STEPS } from "../changes/deployment/steps.ts";
+import { SETUP_STEPS } from "../../coding/cli/deployment/steps.ts";
 import type { Output } from "../core/output/output.ts";
 import type { Checkout } from "./checkout.ts";
 

@@ -8,7 +8,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { listIfThere, readIfThere, tryReadFile } from "../../shared/core/files.ts";
 import { tryLock } from "../../shared/core/keys/file-lock.ts";
 
-/** The part of `services/manager/changes/worktrees/records.ts` that says where the work is. */
+/** The part of `coding/manager/worktrees/records.ts` that says where the work is. */
 const StoredWorktree = z.object({
   branch: z.string(),
   path: z.string(),

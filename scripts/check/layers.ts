@@ -5,14 +5,15 @@
  * 1. A folder imports only those before it in `ORDER`. A daemon imports no other daemon.
  * 2. A feature's `contract`, `rows` and `permissions` do no I/O: they import only each other and `PURE_PACKAGES`.
  * 3. A feature's `client` imports no feature's `server`, directly or through other files.
- * 4. The CLI imports nothing from the manager. What both need is in `shared/agents` and `shared/changes`.
- * 5. The programs in `workflows` are interpreted, so they import only each other, and nothing else imports them.
+ * 4. The CLI imports nothing from the manager. What both need is in `shared/agents`.
+ * 5. The programs in `coding/workflows` are interpreted, so they import only each other, and nothing else imports them.
  * 6. The package's exports, which are also those of `cotal-client`, import only `shared` and the client's packages.
  * 7. Code that only one program uses is in that program's folder, except for a `contract`, `rows` or `permissions`,
  *    and for the general helpers in `shared/core/async`.
+ * 8. Only `REGISTRATIONS` import `coding`, and each of its folders has the layer of the program that runs it.
  */
 import { isBuiltin } from "node:module";
-import { SHARED_FILES, DO_WORKFLOW } from "../../shared/changes/contract/do-workflow.ts";
+import { SHARED_FILES, DO_WORKFLOW } from "../../coding/contract/do-workflow.ts";
 import { BUNDLED_PACKAGES, INSTALLED_PACKAGES } from "../client/packages.ts";
 import { type Import, importsOf, isProductSource, packageOf, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -33,7 +34,6 @@ const FEATURES = [
   "workflows",
   "serving",
   "a2a",
-  "changes",
 ];
 /** These combine the features. */
 const COMBINING = ["application", "profiles", "sdk", "mcp", "backup", "daemon", "local"];
@@ -43,7 +43,7 @@ const ORDER = [
   "launcher",
   "cli",
   "console",
-  "workflows",
+  "coding",
 ];
 
 /** A feature's client takes the session, and its permissions belong to a profile. Only the types may be imported. */
@@ -62,6 +62,35 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "shared/workflows/client/read-workflow.ts": "a workflow can import the application's built-in workflow",
   "shared/actions/server/facts.ts": "a goal can be an item of a pool",
 };
+
+/** The only files of the core that import `coding`: one for each program, and three for the library. */
+export const REGISTRATIONS: readonly string[] = [
+  "cli/application.ts",
+  "cli/deployment/application.ts",
+  "console/server/application.ts",
+  "console/web/application.ts",
+  "services/manager/application.ts",
+  "services/manager/runner/application.ts",
+  "services/workflow/application.ts",
+  "exports/source/agents.ts",
+  "shared/application/contract.ts",
+  "shared/application/language.ts",
+];
+const MAX_REGISTRATION_LINES = 30;
+
+/** The layer of each folder of `coding`, and the part of a feature that it corresponds to. The first match applies. */
+const CODING_FOLDERS: readonly (readonly [folder: string, layer: string, part?: string])[] = [
+  ["coding/workflows/", "coding"],
+  ["coding/console/", "console"],
+  ["coding/cli/", "cli"],
+  ["coding/manager/", "services/manager"],
+  ["coding/steps/host/", "services/workflow"],
+  ["coding/steps/", "shared/application", "language"],
+  ["coding/contract/", "shared/application", "contract"],
+  ["coding/client/", "shared/application", "client"],
+  ["coding/", "shared/application"],
+];
+const codingFolderOf = (file: string) => CODING_FOLDERS.find(([folder]) => file.startsWith(folder));
 
 type Packages = Readonly<Record<string, readonly string[] | "*">>;
 
@@ -90,10 +119,10 @@ const LANGUAGE_PACKAGES: Packages = {
 /** What the built-in workflows may import besides each other. */
 const FOR_WORKFLOWS = new Set([DO_WORKFLOW.specifier, ...SHARED_FILES]);
 
-const folderOf = (file: string): string => /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
-const rankOf = (file: string): number => ORDER.indexOf(file.startsWith("services/") ? "services" : folderOf(file));
+const folderOf = (file: string): string => codingFolderOf(file)?.[1] ?? /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
+const rankOf = (file: string): number => ORDER.indexOf(folderOf(file).startsWith("services/") ? "services" : folderOf(file));
 /** The file or folder directly under a feature, such as `client` for both `client.ts` and `client/inbox.ts`. */
-const partOf = (file: string): string => /^shared\/[^/]+\/([^/.]+)/.exec(file)?.[1] ?? "";
+const partOf = (file: string): string => codingFolderOf(file)?.[2] ?? /^shared\/[^/]+\/([^/.]+)/.exec(file)?.[1] ?? "";
 const isPure = (file: string): boolean => ["contract", "rows", "permissions"].includes(partOf(file));
 
 export function checkLayers(tree: Tree): Finding {
@@ -116,6 +145,12 @@ export function checkLayers(tree: Tree): Finding {
   }
   for (const file of tree.files.filter((each) => each.startsWith("exports/source/")))
     graphWithTypes.set(file, targetsOf(file, importsOf(parseSource(file, tree.read(file)))));
+  for (const [file, targets] of graphWithTypes) {
+    if (file.startsWith("exports/") && targets.some((target) => isForbiddenImport(file, target)))
+      problems.push(`${file}: only a registration may import coding`);
+    if (REGISTRATIONS.includes(file) && tree.read(file).split("\n").length > MAX_REGISTRATION_LINES)
+      problems.push(`${file}: a registration may have at most ${MAX_REGISTRATION_LINES} lines; move its logic to coding`);
+  }
   problems.push(...serverCodeInClients(graph), ...foreignCodeInExports(tree), ...codeOfOneProgram(graphWithTypes));
   return { problems };
 }
@@ -123,11 +158,15 @@ export function checkLayers(tree: Tree): Finding {
 const targetsOf = (file: string, imports: readonly Import[]): string[] =>
   imports.flatMap(({ specifier = "" }) => resolveImport(file, specifier) ?? []);
 
+const isForbiddenImport = (file: string, target = ""): boolean =>
+  target.startsWith("coding/") && !file.startsWith("coding/") && !REGISTRATIONS.includes(file);
+
 function checkImport(file: string, { specifier, names, isType }: Import): string | undefined {
   if (specifier === undefined) return "a computed import path cannot be checked";
   const target = resolveImport(file, specifier);
-  if (folderOf(file) === "workflows") {
-    const isAllowed = target?.startsWith("workflows/") === true || FOR_WORKFLOWS.has(target ?? specifier);
+  if (isForbiddenImport(file, target)) return `imports ${target}; only a registration may import coding`;
+  if (file.startsWith("coding/workflows/")) {
+    const isAllowed = target?.startsWith("coding/workflows/") === true || FOR_WORKFLOWS.has(target ?? specifier);
     return isAllowed ? undefined : `is a workflow, so it may not import ${target ?? specifier}`;
   }
   const isLanguage = isLanguageFile(file);
@@ -171,7 +210,7 @@ function serverCodeInClients(graph: ReadonlyMap<string, readonly string[]>): str
 
 /** A program is a daemon, the launcher, the CLI or the console. What only the package's exports use is the library. */
 function codeOfOneProgram(graph: ReadonlyMap<string, readonly string[]>): string[] {
-  const isShared = (file: string): boolean => file.startsWith("shared/");
+  const isShared = (file: string): boolean => folderOf(file).startsWith("shared/");
   const programFiles = [...graph.keys()].filter((file) => !isShared(file));
   const programsByFile = new Map<string, string[]>();
   for (const [program, files] of Map.groupBy(programFiles, folderOf)) {
@@ -200,7 +239,7 @@ function foreignCodeInExports({ files, read }: Tree): string[] {
       if (target === undefined) {
         if (!allowedPackages.has(packageOf(specifier)))
           problems.push(`${path}: the client package may not import ${specifier}; see scripts/client/packages.ts`);
-      } else if (target.startsWith("shared/")) {
+      } else if (folderOf(target).startsWith("shared/")) {
         if (files.includes(target) && !reached.has(target)) reached.set(target, `${path} -> ${target}`);
       } else if (target !== "package.json") {
         problems.push(`${path}: the client package may not import ${target}; move it to shared`);

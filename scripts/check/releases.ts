@@ -4,7 +4,7 @@
  */
 import { type Finding, type Tree } from "./tree.ts";
 
-const SOURCE = /^(?:cli|console|deploy|exports|launcher|services|shared|workflows)\/|^(?:Dockerfile|[\w-]+\.ya?ml)$/;
+const SOURCE = /^(?:cli|coding|console|deploy|exports|launcher|services|shared)\/|^(?:Dockerfile|[\w-]+\.ya?ml)$/;
 const MIGRATIONS = /(?:^|\/)migrations\//;
 
 /** Three numbers, but not a part of an address such as 10.0.7.0. */

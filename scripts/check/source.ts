@@ -111,7 +111,7 @@ function importedNames(node: SyntaxNode): string[] | undefined {
 
 /** Whether the file is shipped code, as opposed to a test, script or example. */
 export function isProductSource(file: string): boolean {
-  return /^(?:shared|services|launcher|cli|console|workflows)\//.test(file) && SOURCE_FILE.test(file);
+  return /^(?:shared|services|launcher|cli|console|coding)\//.test(file) && SOURCE_FILE.test(file);
 }
 
 /** The repository path that an import refers to, or `undefined` for another package. */

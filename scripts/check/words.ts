@@ -14,7 +14,7 @@ const WORDS: readonly Word[] = [
   { what: "a package registry", pattern: /\/\/registry\.|\bregistry\.(?:npmjs|yarnpkg|npmmirror)\.|_authToken/ },
 ];
 
-const SHIPPED = /^(?:shared|services|launcher|cli|console|workflows)\//;
+const SHIPPED = /^(?:shared|services|launcher|cli|console|coding)\//;
 
 /**
  * Stored data and the wire protocol have these words, so one is allowed in quotes, as a field (`plane:`, `.plane`), and inside

@@ -22,6 +22,13 @@ the terms, such as primary auth process, ledger and member group.
 The label \`code\` is an [error code](errors.md#error-codes), \`group\` is a member group, and \`listener\` (or \`face\`) is a listener of the
 token exchange: \`loopback\` or \`public\`.`;
 
+/** The folders from which the application adds to a program's metrics. */
+const ADDED: Readonly<Record<string, string>> = {
+  "services/manager": "coding/manager",
+  "services/workflow": "coding/steps",
+  "cli/webhooks/triggers": "coding/cli/triggers",
+};
+
 export function generateMetrics(): Generated[] {
   const text = page(
     INTRO,
@@ -44,8 +51,8 @@ export function generateMetrics(): Generated[] {
 }
 
 function metricsTable(directory: string, daemon: string): string {
-  const rows = globSync(`${directory}/**/*.ts`, { cwd: ROOT })
-    .toSorted()
+  const rows = globSync([directory, ADDED[directory] ?? []].flat().map((each) => `${each}/**/*.ts`), { cwd: ROOT })
+    .toSorted((a, b) => Number(a.startsWith("coding/")) - Number(b.startsWith("coding/")) || a.localeCompare(b))
     .flatMap((file) => [...metricRows(file, `cotal_${daemon}_`)]);
   return rows.length === 0 ? "No additional metrics." : table(["Name", "Type", "Labels", "Meaning"], rows);
 }

@@ -9,13 +9,13 @@ const inFile =
 const features = inFile("test/cli/features.test.ts");
 const installed = inFile("test/package/install.slow.test.ts");
 
-/** The keys are the folders in `shared` and `cli`. A title may be shortened. */
+/** The keys are the folders in `shared` and `cli`. `application` stands for `coding`. A title may be shortened. */
 export const END_TO_END: Readonly<Record<string, EndToEndTest>> = {
   a2a: { file: "test/a2a/daemon.slow.test.ts", title: "starts with the first publication" },
   actions: { file: "test/actions/goals.test.ts", title: "reports progress in order, and its result stays readable" },
   agents: features("a managed agent starts, answers a direct message and stops"),
   backup: features("a backup restores a channel's history in a new state directory"),
-  changes: { file: "test/changes/task/cli-do.slow.test.ts", title: "do starts the space, sends failed tests" },
+  application: { file: "test/coding/task/cli-do.slow.test.ts", title: "do starts the space, sends failed tests" },
   checkpoints: { file: "test/checkpoints/hosted.test.ts", title: "an approval needs the owner's approve capability" },
   console: installed("the console serves its application and signs the user in"),
   core: installed("the SDK and the CLI connect over WebSocket"),

@@ -20,14 +20,14 @@ export const LANDING_BUDGET_SECONDS = 17 * 60;
 /** Every landing runs these and the files of `npm test`, without their long cases. */
 export const MAIN_FILES: ReadonlySet<string> = new Set([
   ...Object.values(END_TO_END).map(({ file }) => file),
-  "test/changes/review/cli-review.slow.test.ts",
+  "test/coding/review/cli-review.slow.test.ts",
   "test/agent-programs/claude.slow.test.ts",
   "test/upgrade/projects.slow.test.ts",
   "test/cluster/week.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/agents/runner/delegation.slow.test.ts",
-  "test/changes/task/unit/do.slow.test.ts",
-  "test/changes/task/unit/workflow.slow.test.ts",
+  "test/coding/task/unit/do.slow.test.ts",
+  "test/coding/task/unit/workflow.slow.test.ts",
   "test/conformance/endpoint.slow.test.ts",
   "test/identity/edge.slow.test.ts",
 ]);

@@ -1,5 +1,5 @@
 /** Registers the application with the manager. */
-import { CODING, CODING_SETTINGS } from "./changes/application.ts";
+import { CODING, CODING_SETTINGS } from "../../coding/manager/application.ts";
 import type { ManagerApplication } from "./extension.ts";
 
 export const APPLICATION: ManagerApplication | undefined = CODING;

@@ -1,5 +1,5 @@
 /** Registers the application with the workflow host. */
-import { CODING } from "./changes/application.ts";
+import { CODING } from "../../coding/steps/host/application.ts";
 import type { ManagerStep, WorkflowApplication } from "./extension.ts";
 
 export const APPLICATION: WorkflowApplication | undefined = CODING;

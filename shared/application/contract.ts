@@ -1,6 +1,6 @@
 /** What every program may need to know of the application: its commands, and the workflow that users may import. */
-import { DO_WORKFLOW } from "../changes/contract/do-workflow.ts";
-import { WORKSPACE_CLUSTER } from "../changes/contract/workspace.ts";
+import { DO_WORKFLOW } from "../../coding/contract/do-workflow.ts";
+import { WORKSPACE_CLUSTER } from "../../coding/contract/workspace.ts";
 import type { BuiltinCluster } from "../endpoints/contract/builtin.ts";
 import type { BuiltInWorkflow } from "../workflows/contract/built-in.ts";
 

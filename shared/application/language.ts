@@ -1,5 +1,5 @@
 /** The workflow language that users have: the core's, with the application's steps. */
-import { CODING_STEPS } from "../changes/language/steps.ts";
+import { CODING_STEPS } from "../../coding/steps/steps.ts";
 import { type AddedSteps, StepTable } from "../workflows/language/library/step-table.ts";
 import { type Program, checkWith, compileWith } from "../workflows/language/program.ts";
 import type { Diagnostic } from "../workflows/language/types.ts";

@@ -8,7 +8,7 @@
 import { readFileSync } from "node:fs";
 import { shippedFile } from "./shipped-files.ts";
 
-/** A script's path from the root of the repository, such as `services/manager/changes/setup/scripts/overlay.py`. */
+/** A script's path from the root of the repository, such as `coding/manager/setup/scripts/overlay.py`. */
 export type ScriptPath = `${string}/scripts/${string}`;
 
 const loaded = new Map<ScriptPath, string>();

@@ -5,7 +5,7 @@ import { startOfflineMachine } from "./offline-machine.ts";
 import { type Sandbox, createSandbox } from "./sandbox.ts";
 import { TESTS_SANDBOX } from "../agents/support/sandbox.ts";
 import { TOKEN, doInSandbox } from "./do-in-sandbox.ts";
-import { FOUR_FINDINGS, FOUR_RESULTS, PARTIAL_FIX, PROJECT } from "../changes/support/reviews.ts";
+import { FOUR_FINDINGS, FOUR_RESULTS, PARTIAL_FIX, PROJECT } from "../coding/support/reviews.ts";
 import { writeFiles } from "../support/changes/repository.ts";
 import { doTask } from "./do-task.ts";
 import { watchTask } from "./watch-task.ts";

@@ -9,7 +9,7 @@ import { Checkout } from "../../cli/deployment/checkout.ts";
 import { readFact, writeFact } from "../../cli/deployment/docker-facts.ts";
 import { baseFiles, generate } from "../../cli/deployment/generate/generate.ts";
 import { managersOf } from "../../cli/deployment/setup/answers.ts";
-import { managersOverlay } from "../../cli/changes/deployment/compose-files.ts";
+import { managersOverlay } from "../../coding/cli/deployment/compose-files.ts";
 import { checkoutWith } from "../deploy/support.ts";
 
 const ROOT = join(import.meta.dirname, "../..");

@@ -16,7 +16,7 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { readTaskFile } from "../../cli/changes/plan/task-file/read.ts";
+import { readTaskFile } from "../../coding/cli/plan/task-file/read.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { parseCommands } from "../../shared/agents/files/team-commands.ts";
 import { parseYamlFile } from "../../shared/agents/files/yaml-file.ts";

@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
-import { divideFile } from "../../services/manager/changes/evidence/lines/javascript/parts.ts";
-import { reportParser } from "../../services/manager/changes/evidence/lines/report-formats.ts";
-import { testParser } from "../../services/manager/changes/evidence/by-name/formats/index.ts";
+import { divideFile } from "../../coding/manager/evidence/lines/javascript/parts.ts";
+import { reportParser } from "../../coding/manager/evidence/lines/report-formats.ts";
+import { testParser } from "../../coding/manager/evidence/by-name/formats/index.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/answers/answers.ts";
 import { nextTick } from "../../shared/workflows/cron.ts";
@@ -26,8 +26,8 @@ import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nat
 import { fixedKey } from "../support/identity/fixed-keys.ts";
 import type { Targets } from "./target.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import { parseChecklist } from "../../cli/changes/plan/checklist/parse.ts";
-import { readTaskFile } from "../../cli/changes/plan/task-file/read.ts";
+import { parseChecklist } from "../../coding/cli/plan/checklist/parse.ts";
+import { readTaskFile } from "../../coding/cli/plan/task-file/read.ts";
 
 const example = (name: string): Buffer => readFileSync(join(import.meta.dirname, "../../examples/workflows", name));
 

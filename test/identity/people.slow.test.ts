@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { signedInAuthor } from "../../shared/local/sign-in/sign-in.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { INBOX } from "../../console/server/api/inbox.ts";
-import { REVIEW } from "../../console/server/changes/review.ts";
+import { REVIEW } from "../../coding/console/server/review.ts";
 import { agentsOf } from "../../exports/source/agents.ts";
 import { Line, partFile } from "../../shared/backup/format.ts";
 import { readLines } from "../../shared/backup/lines.ts";

@@ -62,17 +62,17 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
 
   test("ships licence notices, and no tests or TypeScript source other than the workflows and examples", () => {
     const sources = globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file));
-    expect(sources).toContain("dist/workflows/do.ts");
+    expect(sources).toContain("dist/coding/workflows/do.ts");
     // The workflows import these.
     expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
-      "dist/shared/changes/contract/check-text.ts",
-      "dist/shared/changes/contract/comparison-text.ts",
-      "dist/shared/changes/contract/evidence-text.ts",
-      "dist/shared/changes/contract/forge-text.ts",
-      "dist/shared/changes/contract/lines-text.ts",
-      "dist/shared/changes/contract/printable.ts",
-      "dist/shared/changes/contract/review-answer.ts",
-      "dist/shared/changes/contract/review-text.ts",
+      "dist/coding/contract/check-text.ts",
+      "dist/coding/contract/comparison-text.ts",
+      "dist/coding/contract/evidence-text.ts",
+      "dist/coding/contract/forge-text.ts",
+      "dist/coding/contract/lines-text.ts",
+      "dist/coding/contract/printable.ts",
+      "dist/coding/contract/review-answer.ts",
+      "dist/coding/contract/review-text.ts",
       "dist/shared/core/contract/shorten.ts",
     ]);
     const notices = readFileSync(join(installed, "dist", "THIRD-PARTY-NOTICES.txt"), "utf8");

@@ -14,7 +14,7 @@ import {
   nodeTest,
   refusal,
   snapshotOf,
-} from "../changes/support/reviews.ts";
+} from "../coding/support/reviews.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { TESTS_GITEA, startGitea } from "../support/changes/gitea.ts";
 import { createTeam } from "../support/changes/issue-flow.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { editedDo, releasedDo } from "../changes/support/released-workflows.ts";
+import { editedDo, releasedDo } from "../coding/support/released-workflows.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { createRepository, git } from "../support/changes/repository.ts";
 import { projectWithTarball } from "../support/programs/installed-package.ts";

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { CALC, CALC_TESTS } from "../changes/support/old-failures.ts";
+import { CALC, CALC_TESTS } from "../coding/support/old-failures.ts";
 import { PLANNED_PERSONA, plannedTask } from "../support/agents/coding-agent.ts";
 import { createRepository, git } from "../support/changes/repository.ts";
 import { cli } from "../support/programs/cli.ts";

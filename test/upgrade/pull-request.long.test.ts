@@ -2,7 +2,7 @@
 import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { startGitHub } from "../changes/support/github.ts";
+import { startGitHub } from "../coding/support/github.ts";
 import { createRepository, git, writeFiles } from "../support/changes/repository.ts";
 import { matching, withDaemons } from "../support/programs/cli.ts";
 import {

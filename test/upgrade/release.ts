@@ -82,7 +82,7 @@ export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[])
 /** Returns a copy of this checkout's source in which a test can plant a break. It is removed after the current test. */
 export function copyCheckout(): string {
   const root = scratchDirectory();
-  for (const path of ["package.json", "shared", "services", "cli", "workflows", "test/support"])
+  for (const path of ["package.json", "shared", "services", "cli", "coding", "exports", "test/support"])
     cpSync(join(CHECKOUT.root, path), join(root, path), { recursive: true });
   symlinkSync(join(CHECKOUT.root, "node_modules"), join(root, "node_modules"));
   return root;

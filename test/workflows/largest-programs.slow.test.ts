@@ -1,7 +1,7 @@
 /** A program just inside each limit that the manual states for workflows and plans completes. */
 import { expect, test } from "vitest";
-import { planSource } from "../../cli/changes/plan/program.ts";
-import { readTaskFile } from "../../cli/changes/plan/task-file/read.ts";
+import { planSource } from "../../coding/cli/plan/program.ts";
+import { readTaskFile } from "../../coding/cli/plan/task-file/read.ts";
 import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
 import { KIB, doJsOf, justUnder, listOf } from "../support/sized-inputs.ts";
 import { expectCompletes, writeScratch } from "../support/workflows/dry-run.ts";

@@ -1,6 +1,6 @@
 /** `cotal init`: writes a small working team and two workflows. It never overwrites a file. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, basename } from "node:path";
 import { type Command, Option } from "commander";
 import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { installedPreset, isOnPath } from "../../../shared/agents/programs/find.ts";
@@ -8,6 +8,7 @@ import { PROGRAMS, installCommand } from "../../../shared/agents/programs/progra
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { COMPLETE_PRESETS, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER, TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
+import { BUILT_IN_WORKFLOW } from "../../../shared/application/contract.ts";
 import { offerInstall } from "../install-program.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
 import { Exit } from "../../core/exit.ts";
@@ -76,7 +77,9 @@ async function init(invocation: Invocation<InitOptions>, directory = "."): Promi
     [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "coder", CODER),
     [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "reviewer", REVIEWER),
     "review.js": readFileSync(shippedFile("examples/workflows/review.js"), "utf8"),
-    "do.js": readFileSync(shippedFile("workflows/templates/do.js"), "utf8"),
+    ...(BUILT_IN_WORKFLOW && {
+      [basename(BUILT_IN_WORKFLOW.template)]: readFileSync(shippedFile(BUILT_IN_WORKFLOW.template), "utf8"),
+    }),
   };
   const created: string[] = [];
   const kept: string[] = [];

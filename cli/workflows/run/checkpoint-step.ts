@@ -1,8 +1,8 @@
 /** Finds the step of a run that has asked for an approval. */
-import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
+import { describeChange } from "../../../coding/contract/change-summary.ts";
 import type { Approval } from "../../../shared/checkpoints/client/approvals.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
-import { questionIn } from "../../../shared/changes/contract/question.ts";
+import { questionIn } from "../../../coding/contract/question.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 
 /** Returns the open checkpoint that an approval of the run stands for. */

@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
-import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
+import { PLAN_WORKFLOW } from "../../../coding/contract/plan.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";

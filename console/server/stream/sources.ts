@@ -12,7 +12,7 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { HEALTH } from "../api/health.ts";
-import { PROGRESS } from "../changes/progress.ts";
+import { PROGRESS } from "../../../coding/console/server/progress.ts";
 import { REQUEST_ADMIN } from "../api/request-admin.ts";
 import { REQUEST_PROBLEMS } from "../api/request-problems.ts";
 import type { SourceContext } from "./context.ts";

@@ -8,7 +8,7 @@
  * - `transcripts/`, `uploads/`: transcripts, and files for turns, that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
  * - `permission-choice.json`: an answer that `cotal do` remembers
- * - `worktrees/`, `reservations/`, `jobs/`, `processes/`: see `../changes/`
+ * - `worktrees/`, `reservations/`, `jobs/`, `processes/`: see `../../../coding/manager/`
  *
  * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.
  */

@@ -1,5 +1,5 @@
 /** Registers the application with the runner, which needs only the environment of an agent in a worktree. */
-import { agentVariablesIn } from "../changes/worktrees/environment.ts";
+import { agentVariablesIn } from "../../../coding/manager/worktrees/environment.ts";
 
 /** `worktree` is the field of a `Launch`. */
 type WorktreeEnvironment = (own: NodeJS.ProcessEnv, worktree: object) => Record<string, string>;

@@ -31,7 +31,7 @@ export function ownGitDirectory(checkout: string): string {
   return realPath(resolve(checkout, link ?? ".git"));
 }
 
-/** The directory with the wrappers of a worktree's hooks. See `../changes/worktrees/hooks.ts`. */
+/** The directory with the wrappers of a worktree's hooks. See `../../../coding/manager/worktrees/hooks.ts`. */
 export const wrapperDirectory = (checkout: string): string => join(ownGitDirectory(checkout), "cotal-hooks");
 
 /** The directory with the objects, branches and settings that all worktrees share. */

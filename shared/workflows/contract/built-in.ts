@@ -3,6 +3,8 @@ export type BuiltInWorkflow = {
   /** The name by which it is imported. */
   readonly specifier: string;
   readonly entry: string;
+  /** A user's workflow that only calls it. `cotal init` copies this file. */
+  readonly template: string;
   /** What a stored program imports in place of `specifier`. It cannot change, because triggers store such programs. */
   readonly storedEntry: string;
   /** The entry imports only these. Listing them saves parsing each one to find its imports. */

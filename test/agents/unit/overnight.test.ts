@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { otherVendor } from "../../../cli/changes/task/other-vendor.ts";
+import { otherVendor } from "../../../coding/cli/task/other-vendor.ts";
 import { SleepInhibitor, inhibitorCommand, needsMachineAwake } from "../../../services/manager/host/keep-awake.ts";
 import { claudeResetTime, resetTimeOf } from "../../../services/manager/runner/drivers/reset-time.ts";
 import {

@@ -7,7 +7,7 @@
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openTestWorkspace } from "../../changes/support/workspace.ts";
+import { openTestWorkspace } from "../../coding/support/workspace.ts";
 import { type Files, createRepository, writeFiles } from "../../support/changes/repository.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { inTurn, timed } from "../support/rounds.ts";

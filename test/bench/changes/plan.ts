@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { scriptedTask, startPlanProject } from "../../changes/support/plans.ts";
+import { scriptedTask, startPlanProject } from "../../coding/support/plans.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { sized } from "../support/rounds.ts";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
-import { openTestWorkspace } from "../../changes/support/workspace.ts";
+import { openTestWorkspace } from "../../coding/support/workspace.ts";
 import { createRepository, git } from "../../support/changes/repository.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { inTurn, timed } from "../support/rounds.ts";

@@ -25,7 +25,7 @@ test.each(['{"task": "x",}', "{task: 1}", "[1, 2", '{"id": 12345678901234567890}
 );
 
 test.each([
-  readWorkflow("workflows/templates/do.js").source,
+  readWorkflow("coding/workflows/templates/do.js").source,
   readFileSync("examples/workflows/review.js", "utf8"),
   "const { task }: Input = cotal.input;",
   "log((cotal.input as Input).task);",

@@ -1,7 +1,7 @@
 /** What the console says about runs, their steps and schedules. */
 import { describe, expect, test } from "vitest";
-import { landingOf } from "../../../console/server/changes/outcome.ts";
-import { changeWith } from "../../changes/support/changes.ts";
+import { landingOf } from "../../../coding/console/server/outcome.ts";
+import { changeWith } from "../../coding/support/changes.ts";
 import { setbackOf } from "../../../console/server/runs/setback.ts";
 import { waitsOf } from "../../../console/server/runs/waits.ts";
 import { runOfEntry, stepOfEntry } from "../../../console/web/agents/turns.ts";

@@ -36,6 +36,6 @@ test("the image has the files that its programs read", () => {
   const sources = globSync("{cli,launcher,services,shared}/**/*.ts", { cwd: ROOT }).map(read);
   const files = sources.flatMap((text) => [...text.matchAll(/shippedFile\("(.+?)"\)/g)].map(([, file]) => file));
   const copied = copiedBy("app");
-  expect(files).toContain("workflows/templates/do.js");
+  expect(files).toContain("coding/workflows/templates/do.js");
   expect(files.filter((file) => !isIn(copied, file))).toEqual([]);
 });

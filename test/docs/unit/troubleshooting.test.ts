@@ -3,7 +3,7 @@ import { globSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ROOT, blocksOf, readPage } from "../pages.ts";
 
-const SOURCE_FILES = ["{cli,launcher,services,shared,workflows}/**/*.{js,ts}", "scripts/{prepare.js,build/*.ts}"];
+const SOURCE_FILES = ["{cli,coding,launcher,services,shared}/**/*.{js,ts}", "scripts/{prepare.js,build/*.ts}"];
 /** A message is often joined from several strings: at a value, which the page shows as `…`, or after a colon. */
 const JOINT = /…|: /;
 /** Matches a whole line such as ` * Returns the path.` or `// Retry once.` */

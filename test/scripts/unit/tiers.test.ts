@@ -105,7 +105,7 @@ describe("the check of end-to-end tests", () => {
 test.each([
   ["shared/pools/client/worker.ts", ["test/pools/"]],
   ["shared/pools/contract.ts", ["test/pools/", "test/upgrade/"]],
-  ["services/manager/changes/land.ts", ["test/changes/"]],
+  ["coding/manager/land.ts", ["test/coding/"]],
   ["services/manager/runner/main.ts", ["test/agent-programs/", "test/agents/", "test/requests/"]],
   ["Dockerfile", ["test/container/", "test/deploy/"]],
   ["test/support/messaging/fanout.ts", ["test/messaging/"]],

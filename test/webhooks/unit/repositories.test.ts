@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 import { isEventOf, triggerForEvent } from "../../../cli/webhooks/triggers/repositories.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { subjectOf } from "../../../shared/changes/contract/run-subject.ts";
-import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
+import { subjectOf } from "../../../coding/contract/run-subject.ts";
+import { repositoriesOfClone } from "../../../coding/forge/clone-remotes.ts";
 import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
-import { selectRepositories } from "../../../cli/changes/triggers/task-repositories.ts";
+import { selectRepositories } from "../../../coding/cli/triggers/task-repositories.ts";
 
 test.each([
   ["Acme/Shop", true],

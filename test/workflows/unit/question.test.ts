@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 import { waitingLines } from "../../../cli/workflows/run/progress.ts";
 import { menuOf } from "../../../cli/workflows/run/questions.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
-import { questionSummary } from "../../../shared/changes/contract/question.ts";
-import { CHANGE, changeWith, stepsOf } from "../../changes/support/changes.ts";
-import "../../../cli/changes/progress/step-views.ts";
+import { describeChange } from "../../../coding/contract/change-summary.ts";
+import { questionSummary } from "../../../coding/contract/question.ts";
+import { CHANGE, changeWith, stepsOf } from "../../coding/support/changes.ts";
+import "../../../coding/cli/progress/step-views.ts";
 
 test("a change without evidence is described as in released versions", () => {
   expect(questionSummary({ prompt: "Land?", change: CHANGE })).toBe(`\n\n${describeChange(CHANGE)}`);

@@ -1,6 +1,6 @@
 /** How the workflow host counts the end of a task. */
 import { expect, test } from "vitest";
-import { withDeclined } from "../../../services/workflow/changes/task-outcome.ts";
+import { withDeclined } from "../../../coding/steps/host/task-outcome.ts";
 import { workflowTelemetry } from "../../../services/workflow/telemetry.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
@@ -9,7 +9,7 @@ import { compile } from "../../../shared/application/language.ts";
 import { dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
 import { reportEnd } from "../../../services/workflow/runs/report-end.ts";
 
-const TASK = compile(readWorkflow("workflows/templates/do.js").source);
+const TASK = compile(readWorkflow("coding/workflows/templates/do.js").source);
 const row = { runId: "r", name: "do.js", createdAt: 0, subject: { repository: "acme/shop" } };
 const LABELS = 'space="main",repository="acme/shop"';
 const usage = { coder: { tokens: 7, cost: { amount: 0.5, currency: "USD" } }, reviewer: { tokens: 3 } };

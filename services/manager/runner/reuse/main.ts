@@ -1,6 +1,6 @@
 /**
  * Moves the directories of a checkout that nothing has changed. It reads a `ReuseRequest` from standard input.
- * See `../../changes/worktrees/spare-files.ts`.
+ * See `../../../../coding/manager/worktrees/spare-files.ts`.
  *
  * Whether an entry was changed is read from its `ctime`. The kernel sets that for every change to the content, mode,
  * owner, links or extended attributes, and for a directory to its list of entries. A program cannot set it back.

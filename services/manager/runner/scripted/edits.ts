@@ -10,7 +10,7 @@ export type Edit = {
 const REPLACE = /\bIn (\S+), replace "(.+?)" with "(.*)"\.?$/;
 /** Matches `Append to cart.js: export const TAX = 0.2;` at the end of a line. */
 const APPEND = /\bAppend to (\S+): (.+)$/;
-/** Starts the paragraph with the user's note in a prompt for another round. See `workflows/do/prompts.ts`. */
+/** Starts the paragraph with the user's note in a prompt for another round. See `coding/workflows/do/prompts.ts`. */
 const NOTE_START = "The user writes: ";
 /** Starts a prompt for another round. The rest of such a prompt quotes the output of tests and hooks. */
 const REVISION_START = "Your change needs more work";

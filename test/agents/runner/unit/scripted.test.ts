@@ -5,7 +5,7 @@ import { runnerProgram } from "../../../../shared/agents/programs/manager-progra
 import type { Edit } from "../../../../services/manager/runner/scripted/edits.ts";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
 import { respond } from "../../../../services/manager/runner/scripted/script.ts";
-import { revisionPrompt } from "../../../../workflows/do/prompts.ts";
+import { revisionPrompt } from "../../../../coding/workflows/do/prompts.ts";
 import { matching } from "../../../support/programs/cli.ts";
 
 function startAgent() {

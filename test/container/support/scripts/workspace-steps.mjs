@@ -1,7 +1,7 @@
 // Runs in the manager's image for clones.slow.test.ts. It opens a workspace with separate users, as a restarted manager
 // does, performs the step in its argument, and prints the outcome. With `shared`, it makes linked worktrees instead.
 import { agentUsers } from "../../../../services/manager/host/users.ts";
-import { openTestWorkspace } from "../../../changes/support/workspace.ts";
+import { openTestWorkspace } from "../../../coding/support/workspace.ts";
 
 const { root, step, shared, ...settings } = JSON.parse(process.argv[2]);
 const users = shared ? undefined : agentUsers("/tmp/homes");
