@@ -15,7 +15,6 @@ import { type ProjectHandlers, projectHandler } from "./project-handlers.ts";
 
 const MAX_WORKFLOWS = 200;
 
-
 const HANDLERS: ProjectHandlers = {
   workflows: projectHandler(PROJECT_REQUESTS.workflows, async ({ directory }) => {
     const files = findWorkflows(directory);
@@ -30,8 +29,6 @@ const HANDLERS: ProjectHandlers = {
     throw badRequest(`cannot use ${file}: ${problem}`, "make it or its imports smaller");
   }),
 };
-
-
 
 /** Returns undefined unless the space's agents work in a directory of this machine. */
 export function openProject(

@@ -27,22 +27,25 @@ export const TASK_REQUESTS: ProjectHandlers = {
     canSandbox: process.platform === "linux",
     obstacle: obstacleIn(directory),
   })),
-  prepareTask: projectHandler(TASK_MESSAGES.prepareTask, async ({ target, credentials, directory }, { task, sandbox, ...others }) => {
-    // A box that is not ticked leaves the default.
-    const options = { ...others, sandbox: sandbox === true ? true : undefined };
-    const notes: string[] = [];
-    const out = collectInto(notes);
-    provideVariables(out, target);
-    const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
-      (options.approve === undefined ? prepareTask : preparePlan)(
-        { target, session, project: directory, out },
-        parseTask(task),
-        options,
-      ),
-    );
-    if (prepared === undefined)
-      throw notExecuted(ErrorCode.FailedPrecondition, "the project's do.js has errors", notes.join("\n"));
-    const { args, plan, branch = "" } = prepared;
-    return { args, plan: [...plan, ["lands on", branch]], notes };
-  }),
+  prepareTask: projectHandler(
+    TASK_MESSAGES.prepareTask,
+    async ({ target, credentials, directory }, { task, sandbox, ...others }) => {
+      // A box that is not ticked leaves the default.
+      const options = { ...others, sandbox: sandbox === true ? true : undefined };
+      const notes: string[] = [];
+      const out = collectInto(notes);
+      provideVariables(out, target);
+      const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
+        (options.approve === undefined ? prepareTask : preparePlan)(
+          { target, session, project: directory, out },
+          parseTask(task),
+          options,
+        ),
+      );
+      if (prepared === undefined)
+        throw notExecuted(ErrorCode.FailedPrecondition, "the project's do.js has errors", notes.join("\n"));
+      const { args, plan, branch = "" } = prepared;
+      return { args, plan: [...plan, ["lands on", branch]], notes };
+    },
+  ),
 };

@@ -1,5 +1,10 @@
 /** The client of the `manager` commands that work on worktrees, changes and forges. */
-import { type AgentGoalOptions, type Transport, checked, managerCalls } from "../../shared/agents/client/manager-calls.ts";
+import {
+  type AgentGoalOptions,
+  type Transport,
+  checked,
+  managerCalls,
+} from "../../shared/agents/client/manager-calls.ts";
 import * as forge from "../contract/forge.ts";
 import { LabelsAnswer, LabelsArgs } from "../contract/labels.ts";
 import { RepositoriesAnswer, RepositoriesArgs } from "../contract/repositories.ts";

@@ -8,15 +8,15 @@ export const DO_WORKFLOW: BuiltInWorkflow = {
   storedEntry: "workflows/do.ts",
   importedFolders: ["coding/workflows/do", "coding/workflows/lib"],
   importedFiles: [
-  "shared/core/contract/shorten.ts",
-  "coding/contract/check-text.ts",
-  "coding/contract/comparison-text.ts",
-  "coding/contract/forge-text.ts",
-  "coding/contract/lines-text.ts",
-  "coding/contract/printable.ts",
-  "coding/contract/review-answer.ts",
-  "coding/contract/review-text.ts",
-],
+    "shared/core/contract/shorten.ts",
+    "coding/contract/check-text.ts",
+    "coding/contract/comparison-text.ts",
+    "coding/contract/forge-text.ts",
+    "coding/contract/lines-text.ts",
+    "coding/contract/printable.ts",
+    "coding/contract/review-answer.ts",
+    "coding/contract/review-text.ts",
+  ],
 };
 
 /** The files outside `workflows` that any built-in workflow imports. They are written in the workflow language. */

@@ -11,8 +11,6 @@ const number = z.int().min(1);
 export const ForgeKind = z.enum(["github", "gitea"]);
 export type ForgeKind = z.infer<typeof ForgeKind>;
 
-
-
 /** What a pull request says, besides the commit message and the evidence. */
 export const PullRequestOptions = z.strictObject({
   /** Default: the subject of the first commit. */

@@ -35,3 +35,9 @@ export function questionSummary({ prompt, change, review }: Question): string {
   while (width > 0 && cutTo(width).length > room) width -= 1;
   return `${prompt.includes("\n") ? "\n\n" : "\n"}${cutTo(width)}${ending}`;
 }
+
+/** The text with which a checkpoint's prompt ends, if the checkpoint is about a change. */
+export function changeTextIn(input: unknown): string | undefined {
+  const { change } = questionIn(input);
+  return change && describeChange(change).toWellFormed();
+}

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { RepositoryName } from "../../shared/agents/contract/repository-name.ts";
 import { RepositoryIdentity } from "../../shared/workflows/contract/forge-events.ts";
 
-
 /** A repository that a manager works on. */
 export const ServedRepository = z.object({
   /** `owner/name`, from `url`. */

@@ -7,7 +7,6 @@ import { Verdict } from "./review.ts";
 
 const commit = z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/, "must be a full commit hash");
 
-
 /** The argument of `Agents.pullRequest`. */
 export const PullRequestArgs = z.strictObject({
   pull: IssueRef,

@@ -2,8 +2,6 @@
 import type { ForgeKind } from "../contract/forge.ts";
 import { ForgeError, send } from "./http.ts";
 
-
-
 export const withoutCredential = (remote: string): string => remote.replace(/^(https?:\/\/)[^/]*@/i, "$1");
 
 export const isGitHubCloud = (site: string): boolean => /^https:\/\/(?:github|[\w-]+\.ghe)\.com$/.test(site);

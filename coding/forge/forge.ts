@@ -6,7 +6,6 @@ import type { ForgeKind, Issue } from "../contract/forge.ts";
 import { parseIssueUrl } from "../contract/run-subject.ts";
 import { type Api, ForgeError, type Patience, unlessStatus } from "./http.ts";
 
-
 export const Text = z
   .string()
   .nullish()
@@ -60,7 +59,6 @@ export type Branches = {
   readonly commit: string;
   readonly fork?: Pick<Address, "owner" | "name"> | undefined;
 };
-
 
 /** Compares no hosts, because the manager may know the forge by an internal name. */
 export function isIssueOf(repository: string, { number, url }: IssueRef): boolean {

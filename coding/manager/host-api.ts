@@ -1,7 +1,7 @@
 /** The operations that coding tasks add to those of `services/manager/host-api.ts`. */
 import { z } from "zod";
 import * as workspace from "../contract/workspace.ts";
-import { CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { CommentArgs, IssuesArgs, RepositoryArgs } from "../contract/forge.ts";
 import { LabelsArgs } from "../contract/labels.ts";
 import { CommitStatusArgs, PullRequestArgs } from "../contract/review-run.ts";

@@ -31,7 +31,13 @@ export function openHostedWorkspace(
   settings: HostSettings & CodingSettings,
   telemetry: Telemetry,
 ): ApplicationWorkspace {
-  const opened = openWorkspace({ ...settings, ...host, repository: settings.repository, telemetry, ...worktreeRootsOf(settings) });
+  const opened = openWorkspace({
+    ...settings,
+    ...host,
+    repository: settings.repository,
+    telemetry,
+    ...worktreeRootsOf(settings),
+  });
   const { worktrees } = opened;
   const place = { ...host.place, forgeTokenFile: settings.forgeTokenFile };
   const hostContext = { ...host, place, agentWorktrees: agentWorktreesOf(worktrees, opened.jobs) };
@@ -40,9 +46,15 @@ export function openHostedWorkspace(
     context: hostContext,
     watchAgents: (agents) => {
       worktrees.hasAgent = (path) =>
-        agents.all().some(({ record, process }) => record.worktree?.path === path && (record.end === undefined || process !== undefined));
+        agents
+          .all()
+          .some(
+            ({ record, process }) =>
+              record.worktree?.path === path && (record.end === undefined || process !== undefined),
+          );
     },
-    start: (agents, state) => startHosting(context, agents, state && startAssignments(context, agents, state, settings)),
+    start: (agents, state) =>
+      startHosting(context, agents, state && startAssignments(context, agents, state, settings)),
     tearDown: () => tearDownAll(context),
   };
 }
@@ -99,7 +111,10 @@ function startHosting(context: WorkspaceContext, agents: HostedAgents, assignmen
   };
 }
 
-async function statusOf({ worktrees: { tools }, waits }: WorkspaceContext, assignments?: AssignmentHosting): Promise<Partial<ManagerInfo>> {
+async function statusOf(
+  { worktrees: { tools }, waits }: WorkspaceContext,
+  assignments?: AssignmentHosting,
+): Promise<Partial<ManagerInfo>> {
   const { remotes, teardowns, commands, clones } = tools;
   const isolationProblems = (await clones?.problems()) ?? [];
   const takeoverProblems = assignments?.problems() ?? [];

@@ -1,12 +1,6 @@
 /** Implements the operations of `../../services/manager/host-api.ts` that use this manager's workspace. */
 import { existsSync } from "node:fs";
-import {
-  Change,
-  type ExecArgs,
-  type ExecResult,
-  type WorktreeInfo,
-  type WorktreeRef,
-} from "../contract/workspace.ts";
+import { Change, type ExecArgs, type ExecResult, type WorktreeInfo, type WorktreeRef } from "../contract/workspace.ts";
 import { isIssueOf } from "../forge/forge.ts";
 import { repositoryName } from "../../shared/workflows/contract/repository-names.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";

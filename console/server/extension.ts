@@ -1,6 +1,7 @@
 /** What an application tells the console's server about runs. */
 import type { RunSummary, RunStep } from "../../shared/workflows/client/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
+import type { Login } from "./logins.ts";
 
 export type Landing = { readonly hasFailed: boolean; readonly text: string };
 
@@ -26,6 +27,8 @@ export type RunOutcomes = {
   readonly withoutDeclined: (session: Session, failed: readonly RunSummary[]) => Promise<readonly RunSummary[]>;
   /** The bad news of one of its steps that has ended normally. */
   readonly setbackOf: (step: RunStep) => string | undefined;
+  /** What its own page shows of a run. The page reloads whenever this changes. */
+  readonly progress: (login: Login, runId: string) => Promise<{ readonly hasEnded: boolean }>;
 };
 
 export const NO_OUTCOMES: RunOutcomes = {
@@ -35,4 +38,5 @@ export const NO_OUTCOMES: RunOutcomes = {
   failedLandings: async () => [],
   withoutDeclined: async (_session, failed) => failed,
   setbackOf: () => undefined,
+  progress: async () => ({ hasEnded: true }),
 };

@@ -119,8 +119,10 @@ const LANGUAGE_PACKAGES: Packages = {
 /** What the built-in workflows may import besides each other. */
 const FOR_WORKFLOWS = new Set([DO_WORKFLOW.specifier, ...SHARED_FILES]);
 
-const folderOf = (file: string): string => codingFolderOf(file)?.[1] ?? /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
-const rankOf = (file: string): number => ORDER.indexOf(folderOf(file).startsWith("services/") ? "services" : folderOf(file));
+const folderOf = (file: string): string =>
+  codingFolderOf(file)?.[1] ?? /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;
+const rankOf = (file: string): number =>
+  ORDER.indexOf(folderOf(file).startsWith("services/") ? "services" : folderOf(file));
 /** The file or folder directly under a feature, such as `client` for both `client.ts` and `client/inbox.ts`. */
 const partOf = (file: string): string => codingFolderOf(file)?.[2] ?? /^shared\/[^/]+\/([^/.]+)/.exec(file)?.[1] ?? "";
 const isPure = (file: string): boolean => ["contract", "rows", "permissions"].includes(partOf(file));
@@ -149,7 +151,9 @@ export function checkLayers(tree: Tree): Finding {
     if (file.startsWith("exports/") && targets.some((target) => isForbiddenImport(file, target)))
       problems.push(`${file}: only a registration may import coding`);
     if (REGISTRATIONS.includes(file) && tree.read(file).split("\n").length > MAX_REGISTRATION_LINES)
-      problems.push(`${file}: a registration may have at most ${MAX_REGISTRATION_LINES} lines; move its logic to coding`);
+      problems.push(
+        `${file}: a registration may have at most ${MAX_REGISTRATION_LINES} lines; move its logic to coding`,
+      );
   }
   problems.push(...serverCodeInClients(graph), ...foreignCodeInExports(tree), ...codeOfOneProgram(graphWithTypes));
   return { problems };

@@ -51,7 +51,10 @@ export function generateMetrics(): Generated[] {
 }
 
 function metricsTable(directory: string, daemon: string): string {
-  const rows = globSync([directory, ADDED[directory] ?? []].flat().map((each) => `${each}/**/*.ts`), { cwd: ROOT })
+  const rows = globSync(
+    [directory, ADDED[directory] ?? []].flat().map((each) => `${each}/**/*.ts`),
+    { cwd: ROOT },
+  )
     .toSorted((a, b) => Number(a.startsWith("coding/")) - Number(b.startsWith("coding/")) || a.localeCompare(b))
     .flatMap((file) => [...metricRows(file, `cotal_${daemon}_`)]);
   return rows.length === 0 ? "No additional metrics." : table(["Name", "Type", "Labels", "Meaning"], rows);

@@ -24,8 +24,8 @@ export default class TallyReporter implements Reporter {
   /** A run that is stopped never reaches `onTestRunEnd`. */
   onTestModuleEnd(module: TestModule): void {
     this.#ended.push(resultOf(module));
-    // Vitest explains failures only at its end, which in a long run comes an hour later, or never if the run is stopped.
-    if (!LONG_TAG.skip) printErrors(module);
+    // Vitest explains failures only at its end, which can come an hour later, or never if the run is stopped.
+    if (!LONG_TAG.skip || process.env["CI"] !== undefined) printErrors(module);
     writeReport(this.#ended, (this.#vitest?.state.getUnhandledErrors() ?? []) as SerializedError[]);
   }
 

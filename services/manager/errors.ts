@@ -28,7 +28,6 @@ export const noAgentError = (name: string): CotalError =>
     next: "list agents with cotal ps",
   });
 
-
 export const shuttingDownError = (): CotalError =>
   notExecuted(ErrorCode.Unavailable, "the manager is shutting down", "retry when it has restarted");
 

@@ -44,5 +44,12 @@ export function openHost(
 ): ApplicationWorkspace {
   const context = hostContext(settings, rest);
   const ignore = (): undefined => undefined;
-  return application?.openWorkspace(context, settings) ?? { context, watchAgents: ignore, start: ignore, tearDown: async () => undefined };
+  return (
+    application?.openWorkspace(context, settings) ?? {
+      context,
+      watchAgents: ignore,
+      start: ignore,
+      tearDown: async () => undefined,
+    }
+  );
 }

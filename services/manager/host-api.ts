@@ -30,15 +30,10 @@ const AgentPermissions = AgentRegrantArgs.omit({ owner: true, actor: true, secre
 const Found = Agent.extend({ info: shape.AgentInfo });
 export type Found = z.infer<typeof Found>;
 
-
 export const Run = z.object({ owner: text, run: text });
 /** `since` is when the run first asked. */
 const SlotRequest = Run.extend({ agents: z.int(), since: z.number() });
 export type SlotRequest = z.infer<typeof SlotRequest>;
-
-
-
-
 
 /** Marks an operation that may wait for up to `WAIT_MS` before it returns. */
 export const WAITS = "waits";

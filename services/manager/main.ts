@@ -19,6 +19,12 @@ void runSpaceDaemon("manager", managerConfig, (context) => {
   context.releasers.push("the agents", stopRunners, context.values.drainMs);
   return (scope) => {
     directories.add(settingsFor(scope.space, context.values).data);
-    return tracing.then(() => openSpace(scope, context.values, { telemetry: telemetry(scope.space), application: application?.(scope.space), shutdown: context.stopping }));
+    return tracing.then(() =>
+      openSpace(scope, context.values, {
+        telemetry: telemetry(scope.space),
+        application: application?.(scope.space),
+        shutdown: context.stopping,
+      }),
+    );
   };
 });

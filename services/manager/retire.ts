@@ -79,7 +79,6 @@ async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings)
   );
 }
 
-
 async function retireRecord(context: HostContext, record: AgentRecord): Promise<Outcome> {
   const agent = new Agent(context, record);
   agent.end({ state: "stopped", by: "manager", reason: "its manager was retired" });

@@ -4,4 +4,6 @@ import type { ManagerStep, WorkflowApplication } from "./extension.ts";
 
 export const APPLICATION: WorkflowApplication | undefined = CODING;
 
-export const MANAGER_STEPS: ReadonlyMap<string, ManagerStep> = new Map(Object.entries<ManagerStep>(APPLICATION?.steps ?? {}));
+export const MANAGER_STEPS: ReadonlyMap<string, ManagerStep> = new Map(
+  Object.entries<ManagerStep>(APPLICATION?.steps ?? {}),
+);

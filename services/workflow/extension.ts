@@ -21,7 +21,12 @@ export type Ending = { readonly output: unknown; readonly entries: readonly Jour
 export type RunMetrics = {
   readonly loaded: (row: RunRow) => void;
   /** `readUsage` returns what each of the run's agents has used. */
-  readonly ended: (row: RunRow, end: RunEnd, ending: Ending, readUsage: () => Promise<readonly Usage[]>) => Promise<void>;
+  readonly ended: (
+    row: RunRow,
+    end: RunEnd,
+    ending: Ending,
+    readUsage: () => Promise<readonly Usage[]>,
+  ) => Promise<void>;
 };
 
 export type WorkflowApplication = {

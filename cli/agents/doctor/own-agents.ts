@@ -86,7 +86,6 @@ export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
   return state === "waiting" ? finding("note", "see what it waits for with cotal approvals") : [];
 }
 
-
 function personaFindings(personas: readonly PersonaInfo[]): (Finding | Note)[] {
   const next = "see cotal persona list";
   const named = personas.map(({ name, problem, warnings, checks }) => {

@@ -1,7 +1,7 @@
 /** `cotal run trigger`: starts runs when signed webhooks arrive. */
 import { existsSync, rmSync } from "node:fs";
 import { basename, parse } from "node:path";
-import { Command } from "commander";
+import type { Command } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { sanitizeToken } from "../../../shared/core/contract/channels.ts";
@@ -26,7 +26,7 @@ import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts"
 import { startCountingLabels } from "../triggers/catch-up-state.ts";
 import { isKnownGitHubEvent } from "../triggers/delivery.ts";
 import { storedRepositories } from "../triggers/repositories.ts";
-import { Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
+import { type Trigger, readTriggers, triggerPaths } from "../triggers/store.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { resolveTarget } from "../../core/connection/target.ts";
 import { type TriggerOptions, termsOf, withTerms } from "./trigger-terms.ts";
@@ -87,8 +87,6 @@ export async function renewIdentity({ options }: Invocation<TriggerOptions>): Pr
   return true;
 }
 
-
-
 function itemOf(trigger: Trigger): Item {
   const { start, name, scheme, events, labels, senders, actor, runsPerHour } = trigger;
   const repositories = trigger.repositories?.map((each) => each.name);
@@ -106,7 +104,11 @@ function itemOf(trigger: Trigger): Item {
   };
 }
 
-export async function save(invocation: Invocation<TriggerOptions>, trigger: Trigger, plan: string[][] = []): Promise<Exit> {
+export async function save(
+  invocation: Invocation<TriggerOptions>,
+  trigger: Trigger,
+  plan: string[][] = [],
+): Promise<Exit> {
   const { options, out } = invocation;
   const { name, scheme, actor } = trigger;
   const target = signInTarget(invocation, "triggers");
@@ -195,4 +197,3 @@ async function serve(invocation: Invocation<{ host: string; port: number }>): Pr
   await whenAborted(host.stopping);
   await close();
 }
-

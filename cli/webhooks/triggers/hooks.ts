@@ -8,7 +8,11 @@ import type { Trigger, TriggerRepository } from "./store.ts";
 export type CatchUpDependencies = {
   readonly start: (trigger: Trigger, delivery: Delivery) => Promise<Answer>;
   /** Reports a run that no webhook has started. */
-  readonly onStarted: (trigger: Trigger, event: { readonly label: string; readonly issue: { readonly url?: string | undefined } }, answer: Answer) => void;
+  readonly onStarted: (
+    trigger: Trigger,
+    event: { readonly label: string; readonly issue: { readonly url?: string | undefined } },
+    answer: Answer,
+  ) => void;
 };
 
 /** Starts runs from the labels in a forge's own history. */

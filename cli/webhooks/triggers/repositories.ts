@@ -15,7 +15,6 @@ import { type Trigger, TriggerRepository, triggerPaths } from "./store.ts";
 
 const MAX_NAME_LENGTH = 200;
 
-
 /** Returns `undefined` for a task's trigger of an earlier release that has not been used since. */
 export function storedRepositories(
   target: Target,

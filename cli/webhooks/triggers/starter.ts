@@ -26,7 +26,6 @@ import { earlierRun, issueFile, startForIssue } from "./issue-runs.ts";
 import { triggerForEvent } from "./repositories.ts";
 import { type Trigger, triggerPaths } from "./store.ts";
 
-
 /** `record` and `issue` are the files of the delivery and its issue. */
 type Job = {
   readonly trigger: Trigger;
@@ -55,10 +54,7 @@ export const PENDING: Answer = {
 };
 
 /** Starts a task or a review with this version's built-in workflow, and any other trigger with the program that it stores. */
-async function withProgramOf<T>(
-  trigger: Trigger,
-  startRun: (source: string) => Promise<T>,
-): Promise<T> {
+async function withProgramOf<T>(trigger: Trigger, startRun: (source: string) => Promise<T>): Promise<T> {
   const { start } = trigger;
   const current = (await application?.triggers())?.currentProgram(trigger) ?? start.source;
   try {

@@ -31,7 +31,8 @@ export function findWorkflows(project: string): WorkflowFile[] {
 }
 
 function isWorkflow(text: string): boolean {
-  if (CALLS_BUILT_IN.test(text) && BUILT_IN_WORKFLOW !== undefined && text.includes(BUILT_IN_WORKFLOW.specifier)) return true;
+  if (CALLS_BUILT_IN.test(text) && BUILT_IN_WORKFLOW !== undefined && text.includes(BUILT_IN_WORKFLOW.specifier))
+    return true;
   return STEP.test(text) && !OTHER_PROGRAM.test(text);
 }
 

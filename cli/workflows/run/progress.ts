@@ -96,8 +96,6 @@ export function stepDetail(step: RunStep): string {
   );
 }
 
-
-
 /** Says what a pending step waits for and, for a checkpoint, how to answer it. */
 export function waitingLines(runId: string, step: RunStep): string[] {
   const { prompt, schema, jsonSchema, ...input } = isObject(step.input) ? step.input : {};
@@ -127,7 +125,10 @@ export function waitingLines(runId: string, step: RunStep): string[] {
     ];
   }
   const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
-  const [question, choices] = [(typeof prompt === "string" ? prompt : "") + stepViews.question(step.input), choicesIn(input)];
+  const [question, choices] = [
+    (typeof prompt === "string" ? prompt : "") + stepViews.question(step.input),
+    choicesIn(input),
+  ];
   // Unlike its name, a step's key cannot also match a later question.
   const answer = `cotal run answer ${runId} ${oneLine(shellQuote(step.key))}`;
   const deny = (fields: string): string => `${answer} --value '{"approved":false${fields}}'`;

@@ -39,7 +39,6 @@ type AskerOptions = {
   readonly budgetApproval: () => string | undefined;
 };
 
-
 const POLL_MS = 1000;
 
 /** A checkpoint with a schema needs more than a key. */
@@ -124,7 +123,7 @@ function toolQuestion(out: Output, request: Approval, name: string): Question {
 async function checkpointQuestion(context: Context, item: Approval, agents: AgentInfo[]): Promise<Question> {
   const [{ approval }, choices] = [item, choicesOf(item)];
   const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
-  const step = checkpointOf(item, steps);
+  const step = checkpointOf(item, steps, stepViews.subject);
   const attachment = await stepViews.attachment(context, step);
   const reports = await stepViews.reports(context, context.runId, step);
   // A reviewer cannot list the agents of someone else's run.
@@ -135,17 +134,13 @@ async function checkpointQuestion(context: Context, item: Approval, agents: Agen
   const prompt = indented(approval.prompt, 2);
   const optionalNote = attachment === undefined ? "Note (optional): " : "What should change? (Enter for no note): ";
   return {
-    lines:
-      attachment === undefined
-        ? [...reports, prompt]
-        : [...attachment.lines, "", ...reports, prompt, `  ${cost}`],
+    lines: attachment === undefined ? [...reports, prompt] : [...attachment.lines, "", ...reports, prompt, `  ${cost}`],
     noteLabel: choices ? "Note (Enter to go back): " : optionalNote,
     choices,
     open: attachment?.open,
     mayRemember: false,
   };
 }
-
 
 function describeCost(agents: readonly AgentInfo[]): string {
   const { tokens, cost: total } = totalUsage(agents);

@@ -2,7 +2,6 @@
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { readAllSteps, retryOutages } from "../../../shared/workflows/client/runs.ts";
-import { PLAN_WORKFLOW } from "../../../coding/contract/plan.ts";
 import { type Run, RunState, type RunStep, type RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { awaitedSteps, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
@@ -15,7 +14,20 @@ import { type Invocation, handle } from "../../program.ts";
 import { budgetQuestionLines } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, withRuns } from "./connect.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
-import { followRun, formatDuration, printRun, runItem, stepResult, type Labeller, answerers, labellerFor, stepItem, stepLabel, stepState, waitingLines } from "./progress.ts";
+import {
+  followRun,
+  formatDuration,
+  printRun,
+  runItem,
+  stepResult,
+  type Labeller,
+  answerers,
+  labellerFor,
+  stepItem,
+  stepLabel,
+  stepState,
+  waitingLines,
+} from "./progress.ts";
 import { questionAsker, takesKey } from "./questions.ts";
 import { stepViews, type RunContext } from "./step-views.ts";
 
@@ -134,7 +146,8 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
     if (awaited.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();
-    if (run.name === PLAN_WORKFLOW) out.note(`See its tasks with: cotal run plan ${runId}`);
+    const hint = stepViews.hint(run);
+    if (hint !== undefined) out.note(hint);
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;
   });

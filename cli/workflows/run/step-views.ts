@@ -1,7 +1,7 @@
 /** How the commands that show a run describe the application's steps, and what it attaches to a checkpoint. */
 import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
+import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 
@@ -26,20 +26,29 @@ export type StepViews = {
   readonly describer: () => (step: RunStep) => string[];
   /** What follows a checkpoint's prompt, from the step's input. */
   readonly question: (input: unknown) => string;
+  /** The text with which a checkpoint's prompt ends if it is about something, such as a change. */
+  readonly subject: (input: unknown) => string | undefined;
   /** The lines that belong before a checkpoint's question. */
   readonly reports: (context: RunContext, runId: string, checkpoint: RunStep | undefined) => Promise<string[]>;
-  readonly attachment: (context: RunContext & { readonly runId: string }, checkpoint: RunStep | undefined) => Promise<Attachment | undefined>;
+  readonly attachment: (
+    context: RunContext & { readonly runId: string },
+    checkpoint: RunStep | undefined,
+  ) => Promise<Attachment | undefined>;
   /** Says why a run's manager is not working on these steps. */
   readonly waits: (session: Session, runId: string, awaited: readonly RunStep[]) => Promise<string[]>;
+  /** Names a command that shows more about a run. */
+  readonly hint: (run: Run) => string | undefined;
 };
 
 export let stepViews: StepViews = {
   summary: () => undefined,
   describer: () => () => [],
   question: () => "",
+  subject: () => undefined,
   reports: async () => [],
   attachment: async () => undefined,
   waits: async () => [],
+  hint: () => undefined,
 };
 
 export function setStepViews(views: StepViews): void {

@@ -24,6 +24,9 @@ export function extendRun(run: Command): void {
 const followStages: FollowRun = (context, run, runId, verbose) => {
   const { session, out } = context;
   if (run.name === PLAN_WORKFLOW && session) return followPlan({ ...context, session }, runId, verbose);
-  if (run.name === REVIEW_WORKFLOW) return followTask(context, runId, { verbose, reportEnd: (ended) => reportReview(out, ended) });
-  return isTaskRun(run) ? followTask(context, runId, { verbose, reportEnd: (ended) => reportRun(out, ended) }) : undefined;
+  if (run.name === REVIEW_WORKFLOW)
+    return followTask(context, runId, { verbose, reportEnd: (ended) => reportReview(out, ended) });
+  return isTaskRun(run)
+    ? followTask(context, runId, { verbose, reportEnd: (ended) => reportRun(out, ended) })
+    : undefined;
 };

@@ -3,7 +3,14 @@ import { stringify } from "yaml";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { PROGRAMS } from "../../../shared/agents/programs/programs.ts";
 import type { EnvFile } from "../../../cli/deployment/env-file.ts";
-import { type Answers, FILES, type Manager, type Repository, cloneUrl, slugOf } from "../../../cli/deployment/setup/answers.ts";
+import {
+  type Answers,
+  FILES,
+  type Manager,
+  type Repository,
+  cloneUrl,
+  slugOf,
+} from "../../../cli/deployment/setup/answers.ts";
 
 const OVERLAYS = [
   "docker-compose.yml",

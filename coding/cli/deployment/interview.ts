@@ -4,7 +4,15 @@ import { addressOf } from "../../../shared/workflows/contract/repository-names.t
 import { UsageError } from "../../../cli/core/exit.ts";
 import type { Checkout } from "../../../cli/deployment/checkout.ts";
 import type { EnvFile } from "../../../cli/deployment/env-file.ts";
-import { type Answers, FILES, type Manager, type Repository, managersOf, readAnswers, slugOf } from "../../../cli/deployment/setup/answers.ts";
+import {
+  type Answers,
+  FILES,
+  type Manager,
+  type Repository,
+  managersOf,
+  readAnswers,
+  slugOf,
+} from "../../../cli/deployment/setup/answers.ts";
 import { DEFAULTS, type Scoped, type SetupOptions, parse } from "./options.ts";
 import { declaresTests, personaFile, withAgent, withTests } from "./personas.ts";
 import { NO_TERMINAL, type Questions } from "./questions.ts";

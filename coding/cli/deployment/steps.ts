@@ -5,7 +5,9 @@ import { configure } from "./configure.ts";
 import { connect } from "./connect.ts";
 import { terminalQuestions } from "./questions.ts";
 
-export const SETUP_STEPS = new Map<string, (checkout: Checkout, args: readonly string[], out: Output) => Promise<void>>([
-  ["configure", (checkout, args, out) => configure({ checkout, out, questions: terminalQuestions() }, args)],
-  ["connect", (checkout, _args, out) => connect(checkout, out)],
-]);
+export const SETUP_STEPS = new Map<string, (checkout: Checkout, args: readonly string[], out: Output) => Promise<void>>(
+  [
+    ["configure", (checkout, args, out) => configure({ checkout, out, questions: terminalQuestions() }, args)],
+    ["connect", (checkout, _args, out) => connect(checkout, out)],
+  ],
+);

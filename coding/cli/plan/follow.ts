@@ -12,6 +12,7 @@ import { hasKeyboard } from "../../../cli/workflows/run/keyboard.ts";
 import { noteOnInterrupt } from "../../../cli/workflows/run/progress.ts";
 import { askAbout } from "../../../cli/workflows/run/questions.ts";
 import type { RunContext } from "../../../cli/workflows/run/step-views.ts";
+import { changeTextIn } from "../../contract/question.ts";
 import { checkpointOf } from "../../../cli/workflows/run/checkpoint-step.ts";
 import { reportLines } from "../progress/report-lines.ts";
 import { handleKey } from "../progress/keys.ts";
@@ -53,7 +54,7 @@ async function ask(context: Context, plan: PlanClient, board: Board, question: Q
   const runId = task?.runs.at(-1) ?? board.run.runId;
   if (out.json || !hasKeyboard()) {
     const pending = out.json ? [] : (await readAllSteps(context.runs, runId, { state: "pending" })).steps;
-    const reports = await reportLines(context, runId, checkpointOf(item, pending));
+    const reports = await reportLines(context, runId, checkpointOf(item, pending, changeTextIn));
     return out.item(
       { kind: "question", id: item.id, runId, task: task?.id, prompt: item.approval.prompt },
       ...questionLines(board, question, reports),

@@ -23,7 +23,6 @@ const LandInput = z.object({ change: z.object({ worktree: z.string() }) });
 const Reported = z.object({ note: z.string().trim().min(1), questions: z.undefined().optional() });
 const PlanTaskOutput = z.object({ partOfPlan: z.string(), summary: z.string().default("") });
 
-
 /** `steps` are all the run's, with their inputs. Every round has a report, because a later one describes only its correction. */
 export async function readReports(runs: Runs, steps: readonly RunStep[], checkpoint: RunStep): Promise<Report[]> {
   if (checkpoint.kind !== "checkpoint") return [];

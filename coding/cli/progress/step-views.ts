@@ -5,7 +5,8 @@ import { checkFact } from "../../contract/evidence-text.ts";
 import { Change, ExecResult, LandResult } from "../../contract/workspace.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { questionIn, questionSummary } from "../../contract/question.ts";
+import { PLAN_WORKFLOW } from "../../contract/plan.ts";
+import { changeTextIn, questionIn, questionSummary } from "../../contract/question.ts";
 import { indented, oneLine } from "../../../cli/core/output/text.ts";
 import { colourDiff } from "../../../cli/core/output/diff.ts";
 import { type RunContext, setStepViews } from "../../../cli/workflows/run/step-views.ts";
@@ -75,6 +76,7 @@ setStepViews({
   summary,
   describer: baseDescriber,
   question: (input) => questionSummary(questionIn(input)),
+  subject: changeTextIn,
   reports: reportLines,
   attachment: async (context, checkpoint) => {
     const { change, editable } = AboutChange.safeParse(checkpoint?.input).data ?? {};
@@ -83,4 +85,5 @@ setStepViews({
     return { lines, open: editable === true ? await worktreeOpener(context, change) : undefined };
   },
   waits: managerWaitLines,
+  hint: ({ name, runId }) => (name === PLAN_WORKFLOW ? `See its tasks with: cotal run plan ${runId}` : undefined),
 });

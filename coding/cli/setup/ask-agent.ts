@@ -18,7 +18,11 @@ type Request = BudgetOption & { readonly persona: string; readonly packagePath: 
 export async function askAgent({ session, target, out }: Context, request: Request): Promise<Proposal | undefined> {
   const { budget, ...input } = request;
   const runs = runsOf(session);
-  const { runId } = await runs.start({ ...readWorkflow(shippedFile("coding/workflows/find-commands.ts")), input, budget });
+  const { runId } = await runs.start({
+    ...readWorkflow(shippedFile("coding/workflows/find-commands.ts")),
+    input,
+    budget,
+  });
   let proposal: Proposal | undefined;
   await followRun({ runs, session, target, out }, runId, (run) => {
     proposal = Proposal.safeParse(run.output).data;

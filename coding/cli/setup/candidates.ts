@@ -2,13 +2,7 @@
 import { join, relative } from "node:path";
 import { upwards } from "../../setup/files.ts";
 import { type ProjectScript, projectScripts } from "../../setup/project-scripts.ts";
-import {
-  type ShellCommand,
-  commandsIn,
-  inDirectory,
-  isSetupCommand,
-  testToolOf,
-} from "../../setup/shell-commands.ts";
+import { type ShellCommand, commandsIn, inDirectory, isSetupCommand, testToolOf } from "../../setup/shell-commands.ts";
 import { taskRunnerTests } from "../../setup/task-runners.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import { type ManifestTests, manifestTests } from "./manifest-tests.ts";

@@ -3,12 +3,7 @@ import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { findProgram, readText } from "../../setup/files.ts";
 import { lockedPackages, readPyproject } from "../../setup/python-manifests.ts";
-import {
-  TEST_FILE,
-  activeEnvironment,
-  usesUv,
-  virtualEnvironmentIn,
-} from "../../setup/python-project.ts";
+import { TEST_FILE, activeEnvironment, usesUv, virtualEnvironmentIn } from "../../setup/python-project.ts";
 import { tryListFolder } from "../../../shared/core/files.ts";
 import { keysAndStrings } from "../../../shared/core/toml.ts";
 import { shellQuote } from "../../../shared/core/shell-quote.ts";

@@ -63,5 +63,11 @@ export function withCurrentBuiltIn(stored: string): string {
   const main = mainSource(stored);
   const ownFiles = filesOf(stored).filter(({ file }) => !isBuiltInFile(file));
   const importers = [{ file: "", source: main }, ...ownFiles].filter(({ source }) => source.includes(STORED_IMPORT));
-  return pack(main, [...ownFiles, ...builtInFiles(DO_WORKFLOW, importers.map(({ file }) => file))]);
+  return pack(main, [
+    ...ownFiles,
+    ...builtInFiles(
+      DO_WORKFLOW,
+      importers.map(({ file }) => file),
+    ),
+  ]);
 }

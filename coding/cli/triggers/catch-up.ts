@@ -15,7 +15,13 @@ import { isSameName } from "../../../shared/workflows/contract/forge-events.ts";
 import type { Target } from "../../../cli/core/connection/target.ts";
 import type { ClientProcess } from "../../../cli/webhooks/process.ts";
 import { type LabelEvent, deliveryOf, readLabelEvents } from "./added-labels.ts";
-import { readPosition, savePosition, startCountingLabels, unhandledSince, watchesLabels } from "../../../cli/webhooks/triggers/catch-up-state.ts";
+import {
+  readPosition,
+  savePosition,
+  startCountingLabels,
+  unhandledSince,
+  watchesLabels,
+} from "../../../cli/webhooks/triggers/catch-up-state.ts";
 import type { Delivery, Received, Answer } from "../../../cli/webhooks/triggers/delivery.ts";
 import type { ForgeEvent } from "../../../cli/webhooks/triggers/issue.ts";
 import { isEventOf, repositoriesOf } from "../../../cli/webhooks/triggers/repositories.ts";
@@ -38,7 +44,6 @@ type Dependencies = {
   readonly readEvents?: typeof readLabelEvents;
 };
 type Schedule = { dueAt: number; failures: number; isRunning: boolean };
-
 
 export class CatchUp {
   readonly #target: Target;

@@ -15,15 +15,16 @@ export const TRIGGER_HOOKS: TriggerHooks = {
     return isTask ? withCurrentBuiltIn(start.source) : undefined;
   },
   servedRepositories: async (target, trigger) => {
-  const credentials = actorCredentials(target, trigger.actor);
-  const served = await withSession({ target, credentials, out: createOutput(true), isLongRunning: false }, (session) =>
-    agentsOf(session).repositories({ identify: true }),
-  );
-  return selectRepositories(served).map(({ name, identity, isConfigured }) => ({
-    name,
-    ...identity,
-    ...(isConfigured && { input: { repository: name } }),
-  }));
+    const credentials = actorCredentials(target, trigger.actor);
+    const served = await withSession(
+      { target, credentials, out: createOutput(true), isLongRunning: false },
+      (session) => agentsOf(session).repositories({ identify: true }),
+    );
+    return selectRepositories(served).map(({ name, identity, isConfigured }) => ({
+      name,
+      ...identity,
+      ...(isConfigured && { input: { repository: name } }),
+    }));
   },
   catchUp: (target, host, dependencies) => new CatchUp(target, host, dependencies),
 };

@@ -10,4 +10,12 @@ import { TASKS } from "./tasks.ts";
 
 export const TASK_PROCEDURES = { ...PLANS, ...PROGRESS, ...REVIEW, ...TASKS };
 
-export const TASK_OUTCOMES: RunOutcomes = { outcomeOf, titleOf: taskOf, mayLand, failedLandings, withoutDeclined, setbackOf };
+export const TASK_OUTCOMES: RunOutcomes = {
+  outcomeOf,
+  titleOf: taskOf,
+  mayLand,
+  failedLandings,
+  withoutDeclined,
+  setbackOf,
+  progress: async (login, runId) => PROGRESS.progress(login, { runId }),
+};

@@ -13,7 +13,6 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Landing, Outcome, FailedLanding } from "../../../console/server/extension.ts";
 
-
 type Known = Outcome & { readonly needsSteps: boolean };
 
 const CACHED_RUNS = 500;
@@ -50,7 +49,6 @@ export async function withoutDeclined(session: Session, failed: readonly RunSumm
   });
   return failed.filter((_run, index) => !isDeclined[index]);
 }
-
 
 /** Returns those of the ended runs whose change did not land, or that could not be read. */
 export async function failedLandings(session: Session, ended: readonly RunSummary[]): Promise<FailedLanding[]> {

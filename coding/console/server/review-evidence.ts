@@ -8,13 +8,7 @@
  * 3. The tone is `good` only if there is evidence, and all of it is good.
  */
 import { hasOnlyOldFailures } from "../../contract/comparison-text.ts";
-import {
-  type Fact,
-  type Tone,
-  comparisonFacts,
-  resultFact,
-  findingFacts,
-} from "../../contract/evidence-text.ts";
+import { type Fact, type Tone, comparisonFacts, resultFact, findingFacts } from "../../contract/evidence-text.ts";
 import type { CheckLines, CheckStatus, TestEvidence } from "../../contract/evidence.ts";
 import { findingLine, findingTone, outcomeOf, sameProgramText } from "../../contract/review-text.ts";
 import type { Verdict } from "../../contract/review.ts";

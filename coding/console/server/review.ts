@@ -11,7 +11,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import { questionIn, questionSummary } from "../../contract/question.ts";
+import { changeTextIn, questionIn, questionSummary } from "../../contract/question.ts";
 import { checkpointOf } from "../../../cli/workflows/run/checkpoint-step.ts";
 import { evidenceOf } from "./review-evidence.ts";
 import { procedure } from "../../../console/server/api/procedure.ts";
@@ -60,7 +60,7 @@ export const REVIEW = {
     if (item.endpoint !== EndpointName.Workflow || !isObject(details)) return [];
     const runs = runsOf(session);
     const { steps } = await readAllSteps(runs, String(details["runId"]));
-    const checkpoint = checkpointOf(item, steps);
+    const checkpoint = checkpointOf(item, steps, changeTextIn);
     return checkpoint === undefined ? [] : readReports(runs, steps, checkpoint);
   }),
   /** Returns null unless the run has completed a review. */

@@ -9,7 +9,13 @@ import type { NameRow } from "../../../shared/agents/rows.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { WAIT_MS } from "../../../services/manager/host-api.ts";
-import { agentIdOf, claimLaunch, claimName, retireAndReleaseName, retireIdentity } from "../../../services/manager/host/claims.ts";
+import {
+  agentIdOf,
+  claimLaunch,
+  claimName,
+  retireAndReleaseName,
+  retireIdentity,
+} from "../../../services/manager/host/claims.ts";
 import { planSpawn } from "../../../services/manager/host/spawn-plan.ts";
 import type { AssignmentHost } from "./context.ts";
 import type { Group, LostAgent } from "./rows.ts";

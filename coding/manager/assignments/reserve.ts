@@ -42,11 +42,7 @@ type Search = {
   queueLength: number;
 };
 
-export async function reserve(
-  context: TaskRouting,
-  args: ReserveArgs,
-  action: ActionContext,
-): Promise<ReserveAnswer> {
+export async function reserve(context: TaskRouting, args: ReserveArgs, action: ActionContext): Promise<ReserveAnswer> {
   const { caller, acceptedAt, signal } = action;
   const { run, agents, personas = [], commands = [] } = args;
   const { owner, actor } = caller.principal;

@@ -117,7 +117,12 @@ export function problemOf(what: string, thrown: unknown): Problem {
 
 export async function watchRepository(
   tools: Tools,
-  { closing, log, telemetry, waits }: Pick<WorkspaceContext, "closing" | "log" | "waits"> & { readonly telemetry: Telemetry },
+  {
+    closing,
+    log,
+    telemetry,
+    waits,
+  }: Pick<WorkspaceContext, "closing" | "log" | "waits"> & { readonly telemetry: Telemetry },
 ): Promise<void> {
   const { problems: known, settings } = tools.remotes;
   while (!closing.aborted) {

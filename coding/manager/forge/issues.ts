@@ -1,10 +1,5 @@
 /** Lists and comments on the issues of the workspace's repository. */
-import type {
-  CommentAnswer,
-  CommentArgs,
-  IssuesAnswer,
-  IssuesArgs,
-} from "../../contract/forge.ts";
+import type { CommentAnswer, CommentArgs, IssuesAnswer, IssuesArgs } from "../../contract/forge.ts";
 import type { LabelsAnswer, LabelsArgs } from "../../contract/labels.ts";
 import type { Forge } from "../../forge/forge.ts";
 import type { Patience } from "../../forge/http.ts";

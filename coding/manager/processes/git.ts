@@ -4,11 +4,7 @@ import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 import { NESTED_WORKTREE_FOLDER } from "../../../shared/agents/programs/worktree-folder.ts";
 import type { Shell } from "../../setup/shell.ts";
-import {
-  GIT_PARAMETERS,
-  IDENTITY_VARIABLES,
-  joinParameters,
-} from "../../../shared/agents/programs/git-variables.ts";
+import { GIT_PARAMETERS, IDENTITY_VARIABLES, joinParameters } from "../../../shared/agents/programs/git-variables.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../../../shared/agents/programs/find.ts";
 import {

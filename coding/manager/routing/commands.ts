@@ -32,7 +32,13 @@ import { isNoExecution, refuseExecution } from "../../../services/manager/no-exe
 import { actsForAgent, assertReviewer } from "../../../services/manager/routing/access.ts";
 import type { Gathered } from "../../../services/manager/routing/fleet.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "../../../services/manager/routing/goals.ts";
-import { type Placed, place, placeAttempt, placedWorktree, readPlacement } from "../../../services/manager/routing/placement.ts";
+import {
+  type Placed,
+  place,
+  placeAttempt,
+  placedWorktree,
+  readPlacement,
+} from "../../../services/manager/routing/placement.ts";
 import { removedRemote, resolveManager } from "../../../services/manager/routing/remotes.ts";
 import { assertOneRepository, managersOfRepository, managersOfRun, useRepository } from "./repositories.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -277,11 +283,7 @@ async function assertNotRemoved(context: TaskRouting, manager: string): Promise<
 }
 
 /** Returns the managers that a step is limited to, if it is. */
-async function eligibleManagers(
-  context: TaskRouting,
-  { args }: Step,
-  caller: Caller,
-): Promise<string[] | undefined> {
+async function eligibleManagers(context: TaskRouting, { args }: Step, caller: Caller): Promise<string[] | undefined> {
   const { owner } = caller.principal;
   if ("on" in args && args.on !== undefined) return [await resolveManager(context, owner, args.on)];
   if ("repository" in args && args.repository !== undefined)

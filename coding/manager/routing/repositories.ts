@@ -7,7 +7,12 @@
  * 2. Work that names no repository is refused if managers of different repositories could equally take it.
  */
 import type { ServedRepository, UseRepositoryArgs } from "../../contract/repositories.ts";
-import { distinctRepositories, isSameRepository, repositoryName, addressOf } from "../../../shared/workflows/contract/repository-names.ts";
+import {
+  distinctRepositories,
+  isSameRepository,
+  repositoryName,
+  addressOf,
+} from "../../../shared/workflows/contract/repository-names.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";

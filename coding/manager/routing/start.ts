@@ -17,7 +17,11 @@ import { workspaceHandlers } from "./commands.ts";
 import type { TaskRouting } from "./context.ts";
 import { assertOneRepository, managersOfRepository, managersOfRun } from "./repositories.ts";
 
-export function routeTasks(routing: RoutingContext, settings: CodingSettings, telemetry: Telemetry): ApplicationRouting {
+export function routeTasks(
+  routing: RoutingContext,
+  settings: CodingSettings,
+  telemetry: Telemetry,
+): ApplicationRouting {
   const context: TaskRouting = {
     ...routing,
     state: withAssignments(routing.state),

@@ -2,13 +2,7 @@
 import { delimiter, isAbsolute, join, relative } from "node:path";
 import { parse as parseYaml } from "yaml";
 import { z } from "zod";
-import {
-  findProgram,
-  isInCheckout,
-  nearestOf,
-  projectDirectories,
-  readText,
-} from "../../setup/files.ts";
+import { findProgram, isInCheckout, nearestOf, projectDirectories, readText } from "../../setup/files.ts";
 import type { Ecosystem, Site, Variables } from "../../setup/site.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { copyUntracked } from "./run.ts";

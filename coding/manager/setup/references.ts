@@ -3,13 +3,7 @@ import { readdirSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
-import {
-  isInCheckout,
-  projectDirectories,
-  readText,
-  trackedFiles,
-  tryRealPath,
-} from "../../setup/files.ts";
+import { isInCheckout, projectDirectories, readText, trackedFiles, tryRealPath } from "../../setup/files.ts";
 import type { Site } from "../../setup/site.ts";
 
 /** The names of the files that can tell a build or test where code is, such as `Makefile` and `jest.config.js`. */

@@ -1,6 +1,13 @@
 /** Reads a repository's instruction files from a commit, under the invariant of `services/manager/runner/instructions/sources.ts`. */
 import { dirname, isAbsolute, join } from "node:path";
-import { type Found, type InstructionSource, MAX_BYTES, OUTSIDE, TOO_LARGE, isTextDocument } from "../../../services/manager/runner/instructions/sources.ts";
+import {
+  type Found,
+  type InstructionSource,
+  MAX_BYTES,
+  OUTSIDE,
+  TOO_LARGE,
+  isTextDocument,
+} from "../../../services/manager/runner/instructions/sources.ts";
 import type { Git } from "../processes/git.ts";
 
 export async function commitSource(git: Git, repository: string, id: string): Promise<InstructionSource> {

@@ -4,13 +4,7 @@
  */
 import { relative } from "node:path";
 import { ChangeFinding, type Evidence, type TestEvidence } from "../../contract/evidence.ts";
-import {
-  type Change,
-  type DiffArgs,
-  GIT_DIFF,
-  type PatchArgs,
-  type PatchPart,
-} from "../../contract/workspace.ts";
+import { type Change, type DiffArgs, GIT_DIFF, type PatchArgs, type PatchPart } from "../../contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";

@@ -12,7 +12,7 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { HEALTH } from "../api/health.ts";
-import { PROGRESS } from "../../../coding/console/server/progress.ts";
+import { OUTCOMES } from "../application.ts";
 import { REQUEST_ADMIN } from "../api/request-admin.ts";
 import { REQUEST_PROBLEMS } from "../api/request-problems.ts";
 import type { SourceContext } from "./context.ts";
@@ -140,7 +140,7 @@ function progressSource({ login }: SourceContext, runId: string): Source {
   return polled(
     () => (hasEnded ? 10_000 : 700),
     async () => {
-      const progress = await PROGRESS.progress(login, { runId });
+      const progress = await OUTCOMES.progress(login, runId);
       ({ hasEnded } = progress);
       return progress;
     },

@@ -27,12 +27,6 @@ export function runOf({ endpoint, approval: { details } }: Approval): { runId: s
 
 export const choicesOf = (item: Approval): string[] | undefined => runOf(item) && choicesIn(item.approval.details);
 
-
-
-
-
-
-
 export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
   return (
     <>
@@ -93,8 +87,6 @@ export function Origin({ item, kind }: { item: Approval; kind: string }): VNode 
     </div>
   );
 }
-
-
 
 function QuestionCard({ item }: { item: Approval }): VNode {
   const { endpoint, token, schema, approval } = item;

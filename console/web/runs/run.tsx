@@ -96,9 +96,6 @@ function LoadedRun({ run, me, approvals }: { run: Run; me: Me; approvals: Approv
   );
 }
 
-
-
-
 /** It starts open if the address selects something in it. */
 function Folded({ children }: Parent): VNode {
   const selections = [useParam("tab"), useParam("step"), useParam("q")];

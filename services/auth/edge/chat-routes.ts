@@ -56,7 +56,6 @@ export type ChatRouteOptions = {
   readonly onEvent: (event: ChatEvent) => void;
 };
 
-
 /** Concurrent requests. A low limit is enough because each owner's sessions are opened one at a time. */
 const DEFAULT_MAX_CHATS = 64;
 

@@ -33,7 +33,11 @@ export type AddedHosting = {
   readonly status: () => Promise<Partial<ManagerInfo>>;
 };
 
-export function hostOperations(context: HostContext, agents: HostedAgents, added?: AddedHosting): Omit<HostApi, "attach"> {
+export function hostOperations(
+  context: HostContext,
+  agents: HostedAgents,
+  added?: AddedHosting,
+): Omit<HostApi, "attach"> {
   const infos = (withEnded = false): AgentInfo[] => [
     ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
     ...agents.all().map((agent) => agent.info()),
@@ -116,7 +120,6 @@ export function hostOperations(context: HostContext, agents: HostedAgents, added
     },
   };
 }
-
 
 function find(agents: HostedAgents, agentId: string): Found | null {
   const info = agents.get(agentId)?.info() ?? agents.ended(agentId)?.info;

@@ -44,5 +44,3 @@ async function queueSpawn(
   const isBlocked = fillsManager && own.every(({ activeAt }) => performance.now() - activeAt > BLOCKED_AFTER_MS);
   return { slot: isBlocked ? "never" : "later", ahead };
 }
-
-

@@ -22,10 +22,20 @@ export type Workplace = Pick<Launch, "persona" | "cwd" | "worktree"> & {
 
 export type AgentWorktrees = {
   /** Chooses a worktree of the repository that contains `directory`. `cwd` is the same directory in that worktree. */
-  readonly plan: (directory: string, name: string, run: string | undefined, sandbox: SandboxLimits | undefined) => Promise<{ worktree: Worktree; cwd: string }>;
+  readonly plan: (
+    directory: string,
+    name: string,
+    run: string | undefined,
+    sandbox: SandboxLimits | undefined,
+  ) => Promise<{ worktree: Worktree; cwd: string }>;
   readonly hasDirectory: (worktree: Worktree, directory: string) => Promise<boolean>;
   /** Creates it if necessary, before each start of its agent. `personas` are the agent's and its fallbacks'. */
-  readonly ensure: (worktree: Worktree, goal: SpawnGoal, sandbox: SandboxLimits | undefined, personas: readonly Persona[]) => Promise<unknown>;
+  readonly ensure: (
+    worktree: Worktree,
+    goal: SpawnGoal,
+    sandbox: SandboxLimits | undefined,
+    personas: readonly Persona[],
+  ) => Promise<unknown>;
   readonly workplaceOf: (worktree: Worktree, persona: Persona, cwd: string) => Workplace;
   /** What to tell whoever has spawned an agent there. */
   readonly warningFor: (worktree: Worktree) => Promise<string | undefined>;

@@ -63,5 +63,7 @@ async function eligibleManagers(
   if (on !== undefined) return resolveManager(context, caller.principal.owner, on);
   if (worktree === undefined) return context.runs?.managersOf(caller);
   const assigned = (await context.runs?.movableRunFor(goal))?.manager;
-  return assigned ?? (await readPlacement(context, placedWorktree(caller, worktree))) ?? context.runs?.managersOf(caller);
+  return (
+    assigned ?? (await readPlacement(context, placedWorktree(caller, worktree))) ?? context.runs?.managersOf(caller)
+  );
 }

@@ -2,7 +2,6 @@
 import { WORKSPACE_ID } from "../user-ids.ts";
 import type { CommandLine } from "../sandbox/confine.ts";
 
-
 /**
  * Wraps a command so that its group can change the files that it creates. Others can read the workspace's, but not a task's.
  *

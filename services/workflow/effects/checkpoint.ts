@@ -32,7 +32,6 @@ export const checkpoint: Effect<"checkpoint"> = {
   stop: ({ host }, { requestId }) => withdrawCheckpoint(host, requestId),
 };
 
-
 const CUT_NOTICE = "\n[Shortened. Read the full question with cotal run show.]";
 
 /** A long question is shortened, so that the `summary` of a change always fits. */

@@ -64,7 +64,8 @@ const EFFECTS: { readonly [K in OwnEffectKind]: Effect<K> } = {
 /** How long stopping an effect waits for its request in flight, so that a slow endpoint cannot block the stop. */
 const SETTLE_MS = 2000;
 
-const effectOf = (kind: EffectKind): Effect<EffectKind> => ADDED_EFFECTS.get(kind) ?? (EFFECTS[kind as OwnEffectKind] as Effect<EffectKind>);
+const effectOf = (kind: EffectKind): Effect<EffectKind> =>
+  ADDED_EFFECTS.get(kind) ?? (EFFECTS[kind as OwnEffectKind] as Effect<EffectKind>);
 const effectFor = (request: EffectRequest): Effect<EffectKind> =>
   awaitsTurn(request) ? (turnWait as Effect<EffectKind>) : effectOf(request.kind);
 const isEffectKind = (kind: string): kind is EffectKind => Object.hasOwn(EFFECTS, kind) || ADDED_EFFECTS.has(kind);

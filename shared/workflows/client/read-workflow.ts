@@ -74,6 +74,9 @@ export function readWorkflow(path: string): { readonly source: string; readonly 
   const sections = [...files.values()].flatMap((each) =>
     each.file !== "" ? [each] : each.aliases.length > 0 ? [{ ...each, source: "" }] : [],
   );
-  const builtIn = BUILT_IN_WORKFLOW !== undefined && importersOfBuiltIn.length > 0 ? builtInFiles(BUILT_IN_WORKFLOW, importersOfBuiltIn) : [];
+  const builtIn =
+    BUILT_IN_WORKFLOW !== undefined && importersOfBuiltIn.length > 0
+      ? builtInFiles(BUILT_IN_WORKFLOW, importersOfBuiltIn)
+      : [];
   return { source: pack(main, [...sections, ...builtIn]), name };
 }

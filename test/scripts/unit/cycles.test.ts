@@ -18,3 +18,12 @@ test.each([
     "import cycle: cli/b.ts -> cli/c.ts -> cli/b.ts",
   ]);
 });
+
+test("folders of a daemon may import each other in one direction only, even through different files", () => {
+  const oneWay = { "services/auth/a/one.ts": `import "../b/one.ts";`, "services/auth/b/one.ts": "" };
+  expect(checkCycles(memoryTree(oneWay)).problems).toEqual([]);
+  const back = { ...oneWay, "services/auth/b/two.ts": `import "../a/two.ts";`, "services/auth/a/two.ts": "" };
+  expect(checkCycles(memoryTree(back)).problems).toEqual([
+    "cycle between folders: services/auth/a -> services/auth/b -> services/auth/a",
+  ]);
+});

@@ -31,7 +31,6 @@ export function useTaskPlace(me: Me): TaskPlace | null | undefined {
   return error === undefined ? data : (data ?? { obstacle: error });
 }
 
-
 export function TaskBoxIn({ place: { obstacle, ...place } }: { place: TaskPlace }): VNode {
   if (obstacle === undefined) return <TaskForm {...place} />;
   return (

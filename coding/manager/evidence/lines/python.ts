@@ -53,11 +53,7 @@ async function writePathFile({ git, checkout }: Recording, input: string): Promi
   const environment = checkout.variables?.["VIRTUAL_ENV"];
   if (environment === undefined) return;
   if (!isWithin(checkout.path, environment) && !isWithin(scratchOf(checkout.path), environment)) return;
-  const script = shellScript(
-    "coding/manager/evidence/lines/scripts/add-path-file.sh",
-    environment,
-    PATH_FILE,
-  );
+  const script = shellScript("coding/manager/evidence/lines/scripts/add-path-file.sh", environment, PATH_FILE);
   await git.program(checkout.path, script, { input });
 }
 

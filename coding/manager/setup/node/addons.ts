@@ -7,12 +7,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { findProgram, upwards } from "../../../setup/files.ts";
-import {
-  type NodeProject,
-  type Package,
-  dependenciesOf,
-  withoutHookInstallers,
-} from "../../../setup/node-project.ts";
+import { type NodeProject, type Package, dependenciesOf, withoutHookInstallers } from "../../../setup/node-project.ts";
 import type { BuildFailure, Site, Variables } from "../../../setup/site.ts";
 import { stableNodePath } from "../../../../shared/core/node-program.ts";
 import { removePaths, runBuild, writeFile } from "../run.ts";

@@ -3,13 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { tryListFolder } from "../../../../shared/core/files.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
-import {
-  isInCheckout,
-  readText,
-  tryRealPath,
-  upwards,
-  withoutFinalSlash,
-} from "../../../setup/files.ts";
+import { isInCheckout, readText, tryRealPath, upwards, withoutFinalSlash } from "../../../setup/files.ts";
 import {
   type NodeProject,
   type Package,

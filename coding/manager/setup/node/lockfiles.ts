@@ -6,13 +6,7 @@ import satisfies from "semver/functions/satisfies.js";
 import validRange from "semver/ranges/valid.js";
 import { z } from "zod";
 import { MAX_LOCKFILE_BYTES, digestFiles, readText, upwards } from "../../../setup/files.ts";
-import {
-  type NodeProject,
-  TOOLS,
-  type Tool,
-  dependenciesOf,
-  readManifest,
-} from "../../../setup/node-project.ts";
+import { type NodeProject, TOOLS, type Tool, dependenciesOf, readManifest } from "../../../setup/node-project.ts";
 import type { Site } from "../../../setup/site.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 

@@ -3,12 +3,7 @@ import { basename, join, relative } from "node:path";
 import { z } from "zod";
 import { enclosing, isInCheckout, nearestOf, readText } from "../../../setup/files.ts";
 import { hasExtensionModules } from "../../../setup/python-manifests.ts";
-import {
-  modulesOf,
-  ownModules,
-  pythonProjects,
-  virtualEnvironmentIn,
-} from "../../../setup/python-project.ts";
+import { modulesOf, ownModules, pythonProjects, virtualEnvironmentIn } from "../../../setup/python-project.ts";
 import type { Site } from "../../../setup/site.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";

@@ -1,11 +1,7 @@
 /** Compares the packages that an interpreter sees with the project's lockfile. */
 import { join } from "node:path";
 import { enclosing } from "../../../setup/files.ts";
-import {
-  type LockedPackage,
-  lockedPackages,
-  projectName,
-} from "../../../setup/python-manifests.ts";
+import { type LockedPackage, lockedPackages, projectName } from "../../../setup/python-manifests.ts";
 import type { Site } from "../../../setup/site.ts";
 
 export type InstalledPackage = { readonly name: string; readonly version: string };

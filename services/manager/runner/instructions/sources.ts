@@ -58,4 +58,3 @@ function readInside(root: string, path: string): Found {
     closeSync(file);
   }
 }
-

@@ -15,12 +15,6 @@ import { programSkills } from "../../sandbox/program-state.ts";
 import { commonDirectory } from "../../sandbox/repository.ts";
 import { outermost, managerSecrets, userSecrets, serviceLogins } from "../../sandbox/hidden-paths.ts";
 
-
-
-
-
-
-
 /** `dir` is the agent's directory. Returns undefined if its persona lets it read everything, or its program is unknown. */
 export function readLimitsOf(
   dir: string,

@@ -27,7 +27,6 @@ export async function inheritedPosts({ workflow }: Store, row: RunRow): Promise<
   return posts ?? { chains: [], queues: {} };
 }
 
-
 /** The latest entry of each step, in the order in which the steps began. */
 export function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {
   const bySeq: JournalEntry[] = [];

@@ -6,10 +6,7 @@ import {
   findSecretLines,
   secretDescriber,
 } from "../../../../coding/manager/evidence/findings/secrets.ts";
-import {
-  findDeletedTests,
-  findSkippedTests,
-} from "../../../../coding/manager/evidence/findings/weakened-tests.ts";
+import { findDeletedTests, findSkippedTests } from "../../../../coding/manager/evidence/findings/weakened-tests.ts";
 import type { ChangedFile } from "../../../../coding/manager/processes/git-output.ts";
 
 const added = (text: string, path = "test/a") => ({ path, line: 1, text, isAdded: true });

@@ -41,8 +41,7 @@ type JavaScriptSettings = {
   readonly measured: readonly string[];
 };
 
-const script = (name: string): string =>
-  readScript(`coding/manager/evidence/lines/javascript/scripts/${name}`);
+const script = (name: string): string => readScript(`coding/manager/evidence/lines/javascript/scripts/${name}`);
 
 const hasChangedCode = ({ parts, templateLines }: ChangedFile): boolean =>
   templateLines.length > 0 || parts.some(({ lines }) => lines.length > 0);
