@@ -19,5 +19,5 @@ export const DO_WORKFLOW: BuiltInWorkflow = {
   ],
 };
 
-/** The files outside `workflows` that any built-in workflow imports. They are written in the workflow language. */
+/** The files outside `coding/workflows` that any built-in workflow imports. They are written in the workflow language. */
 export const SHARED_FILES = [...DO_WORKFLOW.importedFiles, "coding/contract/evidence-text.ts"];
