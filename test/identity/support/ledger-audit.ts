@@ -13,6 +13,8 @@ import {
   RegistrationStage,
 } from "../../../shared/identity/rows/endpoints.ts";
 import { ActivationStage, CredentialRow, GateRow, TakeoverStage } from "../../../shared/identity/rows/ledger.ts";
+import { LEDGER_VERSION_KEY, VersionRow } from "../../../shared/spaces/rows.ts";
+import { SnapshotRow } from "../../../shared/daemon/returned-messages/snapshot.ts";
 
 const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   gate: [GateRow],
@@ -30,8 +32,9 @@ const FAMILIES: Readonly<Record<string, readonly z.ZodType[]>> = {
   chatsession: [ChatSessionRow],
 };
 
-/** Marks a one-time upgrade as done. It belongs to no operation. */
-const UPGRADE_MARKER = "stage.upgrade-developer-capabilities.activation";
+/** The rows of `stage` that belong to no operation. */
+const schemaOfOwnRow = (key: string) =>
+  key === LEDGER_VERSION_KEY ? VersionRow : key.startsWith("stage.sequences.") ? SnapshotRow : undefined;
 
 /** Checks rows from this sequence on and returns the sequence to resume from. */
 export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<number> {
@@ -44,8 +47,9 @@ export async function expectWholeLedger(nc: NatsConnection, from = 1): Promise<n
       // Permanent rows must have no delete marker.
       expect(`${kind} ${key}`).toBe(`value ${key}`);
       const value: unknown = JSON.parse(new TextDecoder().decode(data));
-      if (key === UPGRADE_MARKER) {
-        expect(value).toEqual({ v: 1, at: expect.any(Number) as number });
+      const own = schemaOfOwnRow(key);
+      if (own !== undefined) {
+        expect([key, own.safeParse(value).success]).toEqual([key, true]);
         continue;
       }
       const isValid = (FAMILIES[family] ?? []).some((schema) => schema.safeParse(value).success);

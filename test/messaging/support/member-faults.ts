@@ -4,7 +4,7 @@ import { AckBody, jsApi } from "../../../shared/core/contract/broker-subjects.ts
 import { dlvDurable } from "../../../shared/core/contract/names.ts";
 import type { ShownMessage } from "./member-process.ts";
 import { dump } from "../../support/broker/raw-jetstream.ts";
-import { copiesOf, rowsOf } from "../../support/messaging/stored-copies.ts";
+import { type StoredCopy, copiesOf, rowsOf } from "../../support/messaging/stored-copies.ts";
 import type { Minted } from "../../support/spaces/clients.ts";
 
 export type StoredPost = { readonly seq: number; readonly channel: string; readonly id: string };
@@ -52,6 +52,16 @@ export async function postsOf(store: NatsConnection): Promise<StoredPost[]> {
   }));
 }
 
+/** The service removes handled copies, so a run calls `update` now and then to remember them. */
+export function watchCopies(store: NatsConnection, who: Minted) {
+  const seen: StoredCopy[] = [];
+  const update = async (): Promise<readonly StoredCopy[]> => {
+    seen.push(...(await copiesOf(store, who.view, "main", (seen.at(-1)?.seq ?? 0) + 1)));
+    return seen;
+  };
+  return { update };
+}
+
 export type Observations = {
   readonly store: NatsConnection;
   readonly posts: readonly StoredPost[];
@@ -60,9 +70,14 @@ export type Observations = {
   readonly brokerKills: readonly bigint[];
 };
 
-export async function faultsOf(seen: Observations, who: Minted, shown: readonly ShownMessage[]): Promise<FaultReport> {
+export async function faultsOf(
+  seen: Observations,
+  who: Minted,
+  shown: readonly ShownMessage[],
+  copies: readonly StoredCopy[],
+): Promise<FaultReport> {
   const { store, posts, acks, brokerKills } = seen;
-  const [rows, copies] = await Promise.all([rowsOf(store, who.view), copiesOf(store, who.view)]);
+  const rows = await rowsOf(store, who.view);
   const owed = posts.filter(({ seq, channel }) =>
     rows.some((row) => row.pattern === channel && seq > row.join && (row.state !== "left" || seq <= row.leave)),
   );
@@ -73,8 +88,9 @@ export async function faultsOf(seen: Observations, who: Minted, shown: readonly 
   };
 
   const written = copies.map(({ source }) => source).toSorted((a, b) => a - b);
-  if (written.join() !== owed.map(({ seq }) => seq).join())
-    fault("copies are not what is owed", [String(written.length)]);
+  // A copy can have been removed before it was seen. If it was never written, its post is reported as not shown.
+  const expected = owed.map(({ seq }) => seq).filter((seq, at) => written.includes(seq) || at >= owed.length - 100);
+  if (written.join() !== expected.join()) fault("copies are not what is owed", [String(written.length)]);
 
   const byId = new Map<string, ShownMessage[]>();
   for (const one of shown) byId.set(one.id, [...(byId.get(one.id) ?? []), one]);
@@ -98,8 +114,8 @@ export async function faultsOf(seen: Observations, who: Minted, shown: readonly 
   for (const { copy, isPage, at } of acks.filter((one) => one.durable === durable)) {
     const covered = isPage ? [...idOf.keys()].filter((seq) => seq <= copy) : [copy];
     for (const seq of covered) {
-      const id = idOf.get(seq) ?? `copy ${seq}`;
-      if (ackedAt.has(id)) continue;
+      const id = idOf.get(seq);
+      if (id === undefined || ackedAt.has(id)) continue;
       ackedAt.set(id, at);
       if (!(byId.get(id) ?? []).some((one) => one.at < at)) fault("acknowledged before it was shown", [id]);
     }

@@ -6,7 +6,7 @@
  * reaches its post and kill counts, so it does not depend on speed.
  */
 import { join } from "node:path";
-import { faultsOf, postsOf, watchAcks } from "./member-faults.ts";
+import { faultsOf, postsOf, watchAcks, watchCopies } from "./member-faults.ts";
 import { type Death, MEMBER_ACK_WAIT_MS, startMember } from "./member-process.ts";
 import { api } from "../../support/broker/raw-jetstream.ts";
 import type { SeededRandom } from "../../support/random/seeded.ts";
@@ -112,7 +112,7 @@ async function run(
         },
       });
       running.push(member.stop);
-      return member;
+      return { ...member, copies: watchCopies(store, who) };
     }),
   );
   // All members join before posting and crashes begin.
@@ -135,6 +135,7 @@ async function run(
     const length = posted < size.posts || lacks("before") || lacks("after") ? round : 5;
     const burst = Array.from({ length }, () => speaker.send(draw.pick(channels), `p${(posted += 1)}`));
     await Promise.all(burst.map((send) => send.catch(() => undefined)));
+    await Promise.allSettled(members.map(({ copies }) => copies.update()));
     if (lacks("anywhere") && draw.chance(0.5)) draw.pick(members).kill();
     if (lacks("broker") && draw.chance(0.1)) {
       brokerKills.push(process.hrtime.bigint());
@@ -168,7 +169,7 @@ async function run(
   await Promise.all(members.map((member) => member.stop()));
   const seen = { store, posts: await postsOf(store), acks, brokerKills };
   const found = [];
-  for (const { who, shown } of members) found.push(await faultsOf(seen, who, shown));
+  for (const { who, shown, copies } of members) found.push(await faultsOf(seen, who, shown, await copies.update()));
   return {
     posts: seen.posts.length,
     kills: done,
