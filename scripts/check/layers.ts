@@ -13,7 +13,7 @@
  * 8. Only `REGISTRATIONS` import `coding`, and each of its folders has the layer of the program that runs it.
  */
 import { isBuiltin } from "node:module";
-import { SHARED_FILES, DO_WORKFLOW } from "../../coding/contract/do-workflow.ts";
+import { BUILT_IN_WORKFLOW } from "../../shared/application/contract.ts";
 import { BUNDLED_PACKAGES, INSTALLED_PACKAGES } from "../client/packages.ts";
 import { type Import, importsOf, isProductSource, packageOf, parseSource, resolveImport } from "./source.ts";
 import { type Finding, type Tree } from "./tree.ts";
@@ -74,7 +74,7 @@ export const REGISTRATIONS: readonly string[] = [
   "services/workflow/application.ts",
   "exports/source/agents.ts",
   "shared/application/contract.ts",
-  "shared/application/language.ts",
+  "shared/application/steps.ts",
 ];
 const MAX_REGISTRATION_LINES = 30;
 
@@ -117,7 +117,7 @@ const LANGUAGE_PACKAGES: Packages = {
 };
 
 /** What the built-in workflows may import besides each other. */
-const FOR_WORKFLOWS = new Set([DO_WORKFLOW.specifier, ...SHARED_FILES]);
+const FOR_WORKFLOWS = new Set(BUILT_IN_WORKFLOW ? [BUILT_IN_WORKFLOW.specifier, ...BUILT_IN_WORKFLOW.shipped] : []);
 
 const folderOf = (file: string): string =>
   codingFolderOf(file)?.[1] ?? /^(?:shared|services)\/[^/]+|^[^/]+/.exec(file)?.[0] ?? file;

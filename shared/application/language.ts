@@ -1,10 +1,8 @@
 /** The workflow language that users have: the core's, with the application's steps. */
-import { CODING_STEPS } from "../../coding/steps/steps.ts";
-import { type AddedSteps, StepTable } from "../workflows/language/library/step-table.ts";
+import { StepTable } from "../workflows/language/library/step-table.ts";
 import { type Program, checkWith, compileWith } from "../workflows/language/program.ts";
 import type { Diagnostic } from "../workflows/language/types.ts";
-
-const ADDED_STEPS: AddedSteps | undefined = CODING_STEPS;
+import { ADDED_STEPS } from "./steps.ts";
 
 /** Every step that a workflow can use. */
 export const STEPS = new StepTable(ADDED_STEPS);

@@ -10,4 +10,6 @@ export type BuiltInWorkflow = {
   /** The entry imports only these. Listing them saves parsing each one to find its imports. */
   readonly importedFolders: readonly string[];
   readonly importedFiles: readonly string[];
+  /** The folder of all the application's workflows, and every other file that they import. They ship as source. */
+  readonly shipped: readonly string[];
 };

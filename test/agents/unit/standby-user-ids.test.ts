@@ -23,7 +23,7 @@ test("while over half of the user ids are taken, a waiting run keeps its slot, b
     log: { ...console, info: () => undefined },
     files: { directoryOf: () => homes, write: () => undefined },
     users: { countFree: () => freeUserSlots(homes).length },
-    jobs: { isWorking: () => false },
+    agentWorktrees: { isWorking: () => false },
     state: { runState: async (run: string) => ({ own: run, forks: "ended" }) },
     unread: async () => ({ version: "" }),
   };

@@ -38,7 +38,7 @@ const OTHERS =
   "ask backup call cast channels completion deprovision describe dm do doctor down endpoints help history init join leave " +
   "login logout mint pending pool restore scatter review send status submit tail trace up who whoami";
 
-const PAGES = globSync(["README.md", "docs/**/*.md", "{shared,services}/**/README.md"], { cwd: ROOT });
+const PAGES = globSync(["README.md", "docs/**/*.md", "{shared,services,coding}/**/README.md"], { cwd: ROOT });
 
 async function listed(...args: string[]): Promise<string> {
   const { code, out } = await cli(args);

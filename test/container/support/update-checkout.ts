@@ -3,7 +3,7 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { checkout } from "../../support/programs/documented.ts";
 
-const SOURCE_FOLDERS = ["cli", "console", "exports", "launcher", "services", "shared"];
+const SOURCE_FOLDERS = ["cli", "coding", "console", "exports", "launcher", "services", "shared"];
 
 /** Does what `git pull` does: the deployment's own files stay. */
 export function updateCheckout(root: string): void {

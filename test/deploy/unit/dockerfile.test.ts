@@ -33,9 +33,9 @@ test("the stage that builds the console has everything that the console imports"
 });
 
 test("the image has the files that its programs read", () => {
-  const sources = globSync("{cli,launcher,services,shared}/**/*.ts", { cwd: ROOT }).map(read);
+  const sources = globSync("{cli,coding,launcher,services,shared}/**/*.ts", { cwd: ROOT }).map(read);
   const files = sources.flatMap((text) => [...text.matchAll(/shippedFile\("(.+?)"\)/g)].map(([, file]) => file));
   const copied = copiedBy("app");
-  expect(files).toContain("coding/workflows/templates/do.js");
+  expect(files).toContain("examples/demo/cotal.yaml");
   expect(files.filter((file) => !isIn(copied, file))).toEqual([]);
 });

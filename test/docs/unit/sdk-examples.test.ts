@@ -21,9 +21,8 @@ function exampleOf(comment) {
 const calls = (name, comment) => new RegExp(`\\b${name}\\(|\\(${name}\\)`).test(exampleOf(comment));
 
 test.each(globSync("exports/source/*.ts", { cwd: ROOT }))("every function of %s has an example", async (entry) => {
-  const index = join("exports/source", /^export \* from "(.*)";\n$/.exec(read(entry))[1]);
-  const values = await import(join(ROOT, index));
-  const functions = exportsOf(index).filter(
+  const values = await import(join(ROOT, entry));
+  const functions = exportsOf(entry).filter(
     ([name]) => typeof values[name] === "function" && !(values[name].prototype instanceof Error),
   );
   expect(functions).not.toEqual([]);

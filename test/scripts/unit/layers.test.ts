@@ -6,7 +6,7 @@ import { memoryTree } from "../../../scripts/check/tree.ts";
 /** Makes each quoted path from the repository's root relative to the file. */
 const source = (file, text) =>
   text.replaceAll(
-    /(?<=")(?:shared|services|launcher|workflows|test|scripts|package)[^"]+/g,
+    /(?<=")(?:shared|services|launcher|coding|test|scripts|package)[^"]+/g,
     (path) => `./${posix.relative(posix.dirname(file), path)}`,
   );
 const problemsIn = (files: Record<string, string>) =>

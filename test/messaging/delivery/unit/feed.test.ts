@@ -303,7 +303,7 @@ describe("W8.19 display only", () => {
   test("only the code that creates, writes and displays the bucket refers to it", () => {
     const tree = gitTree(join(import.meta.dirname, "../../../.."));
     const named = tree.files
-      .filter((file) => /^(shared|services|cli|launcher)\/.*\.ts$/.test(file))
+      .filter((file) => /^(shared|services|cli|coding|launcher)\/.*\.ts$/.test(file))
       // The manager has a command named "membership".
       .map((file) => ({
         file,

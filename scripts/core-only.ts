@@ -1,0 +1,31 @@
+/**
+ * `node scripts/core-only.ts`: shows that the core works without its application. In a copy of the checkout that lacks
+ * `coding`, it checks the types and runs the README's demo.
+ */
+import { mkdirSync, mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { execa } from "execa";
+import { ensureBroker } from "../launcher/broker/install.ts";
+import { copyCore } from "./core-only/copy.ts";
+
+using temporary = mkdtempDisposableSync(join(tmpdir(), "cotal-core-"));
+const [copy, home] = [join(temporary.path, "checkout"), join(temporary.path, "home")];
+copyCore(join(import.meta.dirname, ".."), copy);
+
+const inCopy = execa({ cwd: copy, preferLocal: true, stdio: "inherit" });
+await inCopy`tsc --noEmit -p tsconfig.source.json`;
+await inCopy`tsc -p console/web`;
+
+const project = join(home, "demo");
+mkdirSync(project, { recursive: true });
+const broker = await ensureBroker(process.env, console.error);
+const env = { PATH: process.env["PATH"], HOME: home, NATS_SERVER_BIN: broker.path };
+const asUser = execa({ cwd: project, env, extendEnv: false, stdio: ["ignore", "inherit", "inherit"] });
+const cotal = [process.execPath, join(copy, "cli", "bin.js")];
+try {
+  await asUser`${cotal} init --demo`;
+  await asUser`${cotal} ask lead ${"Where is order 17?"} --wait`;
+} finally {
+  await asUser`${cotal} down`;
+}
