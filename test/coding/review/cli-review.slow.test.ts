@@ -63,7 +63,7 @@ test("review runs the reviewer's tests on uncommitted work, fails for the true o
   const { code, out } = await cotal(...plannedReview({ reviews: [FOUR_FINDINGS] }));
   expect(out).toContain("feature and your uncommitted work against main");
   expect(out).toMatch(/Tests: passed[^]*The changed tests fail without the rest[^]*Review: CHANGES REQUESTED/);
-  for (const line of [...FOUR_RESULTS, "11 == 10", "Not passed: the reviewer reproduced 1 problem."])
+  for (const line of [...FOUR_RESULTS, "11 == 10", "Not passed: the reviewer reproduced 1 problem;"])
     expect(out).toContain(line);
   expect([code, snapshotOf(cwd)]).toEqual([1, before]);
 }, 300_000);
