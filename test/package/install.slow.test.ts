@@ -64,7 +64,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     const sources = globSync("**/*.ts", { cwd: installed }).filter((file) => !/^node_modules|\.d\.ts$/.test(file));
     expect(sources).toContain("dist/coding/workflows/do.ts");
     // The workflows import these.
-    expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
+    expect(sources.filter((file) => !/^(?:dist\/coding\/workflows|examples)\//.test(file)).toSorted()).toEqual([
       "dist/coding/contract/check-text.ts",
       "dist/coding/contract/comparison-text.ts",
       "dist/coding/contract/evidence-text.ts",

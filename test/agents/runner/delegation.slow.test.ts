@@ -349,7 +349,8 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     await agent.restart();
     const result = answer();
     const again = await agent.nextTurn();
-    await expect.poll(agent.log, POLL).toContain(`Set aside the reply from ${billing.id}`);
+    // If the broker has given the reply to the dead runner's last pull, it delivers it again after a minute.
+    await expect.poll(agent.log, { timeout: 120_000 }).toContain(`Set aside the reply from ${billing.id}`);
     again.end((await ask()).text);
     expect([await result, billing.items]).toEqual(["refunded", []]);
     await expectNoOtherTurn(agent, caller.session);
