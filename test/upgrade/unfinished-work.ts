@@ -127,7 +127,8 @@ async function expectAgentsAnswer(cli: Cli, { conversation }: Stored) {
   await cli.json("agent", "resume", "coder");
   expect(await nextDm(cli)).toEqual([matching(/You said: "still unread"/)]);
   const log = await cli.json("logs", "coder");
-  expect(fieldOf(log.slice(conversation.length), "text")).toContainEqual(matching(/Reopened the conversation/));
+  // The release had one conversation for all callers, so none of them may continue it.
+  expect(fieldOf(log.slice(conversation.length), "text")).not.toContainEqual(matching(/Reopened the conversation/));
   expect(log.slice(0, conversation.length)).toMatchObject(conversation);
   const prompts = log.filter(({ type }) => type === "prompt");
   expect(fieldOf(prompts, "text")).toEqual([matching(/before the upgrade/), matching(/still unread/)]);
