@@ -74,7 +74,7 @@ export const REGISTRATIONS: readonly string[] = [
   "services/workflow/application.ts",
   "exports/source/agents.ts",
   "shared/application/contract.ts",
-  "shared/application/steps.ts",
+  "shared/application/language/steps.ts",
 ];
 const MAX_REGISTRATION_LINES = 30;
 

@@ -27,7 +27,7 @@ export const EMPTY_REGISTRATIONS: Readonly<Record<string, string>> = {
     import type { BuiltInWorkflow } from "../workflows/contract/built-in.ts";
     export const ADDED_CLUSTERS: readonly BuiltinCluster[] = [];
     export const BUILT_IN_WORKFLOW = undefined as BuiltInWorkflow | undefined;`,
-  "shared/application/steps.ts": `
-    import type { AddedSteps } from "../workflows/language/library/step-table.ts";
+  "shared/application/language/steps.ts": `
+    import type { AddedSteps } from "../../workflows/language/library/step-table.ts";
     export const ADDED_STEPS: AddedSteps | undefined = undefined;`,
 };

@@ -1,4 +1,4 @@
-/** What an application adds to the workflow host. Its steps' signatures are in `shared/application/steps.ts`. */
+/** What an application adds to the workflow host. Its steps' signatures are in `shared/application/language/steps.ts`. */
 import type { z } from "zod";
 import type { Usage } from "../../shared/agents/contract/usage.ts";
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";

@@ -2,7 +2,7 @@
 import { StepTable } from "../workflows/language/library/step-table.ts";
 import { type Program, checkWith, compileWith } from "../workflows/language/program.ts";
 import type { Diagnostic } from "../workflows/language/types.ts";
-import { ADDED_STEPS } from "./steps.ts";
+import { ADDED_STEPS } from "./language/steps.ts";
 
 /** Every step that a workflow can use. */
 export const STEPS = new StepTable(ADDED_STEPS);

@@ -58,7 +58,8 @@ test("a task starts from the remote, and a rejected push is rebased, checked aga
   expect(git(server, "log", "-1", "--format=%H %an %ae")).toBe(`${result.commit} Alice Ng alice@example.com`);
   expect([filesOf("main"), readFileSync(join(root, "checks"), "utf8")]).toEqual([
     ["a.txt", "b.txt", "c.txt", "cotal.yaml"],
-    "ran\n",
+    // Before the first push, and after the rebase.
+    "ran\nran\n",
   ]);
 });
 
