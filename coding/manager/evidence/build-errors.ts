@@ -30,9 +30,9 @@ const BUILD_ERRORS = [
 /** Errors that are the test's fault only if they occur in its own file. */
 const NAME_ERRORS = [
   // JavaScript, such as `TypeError: sum.add is not a function`, but not `parse(...).map is not a function`
-  /\bSyntaxError: /,
+  /\bSyntaxError(?: \[Error\])?: /,
   /(?:ReferenceError(?: \[Error\])?: |error: ')[\w$]+ is not defined\b/,
-  /(?:TypeError: |error: ')(?:\(0 ?, )?[\w$.]+\)? is not a (?:function|constructor)\b/,
+  /(?:TypeError(?: \[Error\])?: |error: ')(?:\(0 ?, )?[\w$.]+\)? is not a (?:function|constructor)\b/,
   // Python, Ruby and PHP
   /\b(?:NameError|ImportError|ModuleNotFoundError|IndentationError): |AttributeError: module '/,
   /undefined (?:local variable or )?method .* for (?:main|module|class)|Call to undefined (?:function|method)/,

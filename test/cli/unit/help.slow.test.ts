@@ -8,7 +8,7 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */
 const GROUPS: Readonly<Record<string, string>> = {
   actor: "grant list narrow retire revoke rotate secret",
-  agent: "interrupt pause publish published restart resume unpublish",
+  agent: "interrupt pause publish published restart resume unpublish update",
   broker: "install replace show",
   channel: "purge set",
   endpoint: "assign permit",

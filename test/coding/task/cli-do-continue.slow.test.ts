@@ -120,8 +120,11 @@ test("a question is answered, a rule is offered, and the user's own edits and co
 test("a landed task passes on no change, and a workflow that would ignore the follow-up is refused", async () => {
   writeFiles(cwd, { "do.js": "cotal.output(cotal.input.task);" });
   expect((await cotal("do", "--continue", "More")).err).toContain("cannot continue a task");
-  writeFiles(cwd, { "do.js": "cotal.output([cotal.input.earlier, cotal.input.coderName]);" });
-  expect((await cotal("do", "--continue", "More", "--json")).items().at(-1)?.["output"]).toEqual([
+  writeFiles(cwd, {
+    "do.js": "export const doVersion = 2;\ncotal.output([cotal.input.earlier, cotal.input.coderName]);",
+  });
+  const continued = await cotal("do", "--continue", "More", "--json");
+  expect(continued.items().at(-1)?.["output"], continued.out + continued.err).toEqual([
     {
       run: expect.any(String),
       task: "choose tabs or spaces",
