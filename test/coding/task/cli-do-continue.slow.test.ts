@@ -123,8 +123,7 @@ test("a landed task passes on no change, and a workflow that would ignore the fo
   writeFiles(cwd, {
     "do.js": "export const doVersion = 2;\ncotal.output([cotal.input.earlier, cotal.input.coderName]);",
   });
-  const continued = await cotal("do", "--continue", "More", "--json");
-  expect(continued.items().at(-1)?.["output"], continued.out + continued.err).toEqual([
+  expect((await cotal("do", "--continue", "More", "--json")).items().at(-1)?.["output"]).toEqual([
     {
       run: expect.any(String),
       task: "choose tabs or spaces",
