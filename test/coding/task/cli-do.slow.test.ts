@@ -99,8 +99,10 @@ test("a plain task prints at most ten rows before its diff, and one line for eac
   expect(beforeDiff.join("\n")).toMatch(
     /\n✓ Prepared.* passed .*\n✓ The coder finished.*\n✓ Tests: passed .*\n✓ The reviewer approved.*\n$/,
   );
-  // Two more rows say how to install bubblewrap, which is not on this PATH.
-  expect(beforeDiff.length).toBeLessThanOrEqual(10 + 2);
+  // This PATH lacks bubblewrap, so one line says how to install it. That line takes two rows.
+  const hint = beforeDiff.findIndex((row) => row.startsWith("For --sandbox, install bubblewrap"));
+  expect(hint).toBeGreaterThan(0);
+  expect(beforeDiff.toSpliced(hint, 2).length).toBeLessThanOrEqual(10);
   terminal.type("y");
   expect(await terminal.exitCode()).toBe(0);
 

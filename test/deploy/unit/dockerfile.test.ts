@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
+import { BUILT_IN_WORKFLOW } from "../../../shared/application/contract.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
@@ -37,5 +38,7 @@ test("the image has the files that its programs read", () => {
   const files = sources.flatMap((text) => [...text.matchAll(/shippedFile\("(.+?)"\)/g)].map(([, file]) => file));
   const copied = copiedBy("app");
   expect(files).toContain("examples/demo/cotal.yaml");
+  // The source does not name these in a call of `shippedFile`.
+  files.push(BUILT_IN_WORKFLOW.template, BUILT_IN_WORKFLOW.entry, ...BUILT_IN_WORKFLOW.importedFiles);
   expect(files.filter((file) => !isIn(copied, file))).toEqual([]);
 });
