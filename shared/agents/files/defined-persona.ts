@@ -6,6 +6,7 @@ import { type ParsedPersona, parsePersona } from "./persona-file.ts";
 const FILE_ONLY_FIELDS = [
   "command",
   "env",
+  "keyVariable",
   "headers",
   "bearerTokenFile",
   "oauthClient",
@@ -34,7 +35,8 @@ export function parseStoredPersona(text: string, file: string): ParsedPersona {
   ];
   const ignored = fields.map((field) => `${file}: ${field} has an effect only in a file on the manager's host`);
   if (persona.sandbox === false) delete persona.sandbox;
-  const marked = persona.agent === "a2a" ? { ...persona, isFromClient: true as const } : persona;
+  const callsServer = persona.agent === "a2a" || persona.agent === "model";
+  const marked = callsServer ? { ...persona, isFromClient: true as const } : persona;
   return withoutFileOnlyFields({ persona: marked, warnings: [...warnings, ...ignored] }, file);
 }
 

@@ -1,10 +1,12 @@
 /** A persona's `mcpServers`, in the form that Claude Code and most other MCP clients use. */
 import { z } from "zod";
 import { isObject } from "../../core/contract/json.ts";
+import { A2aFields } from "./a2a-fields.ts";
 
 const MAX_SERVERS = 32;
 const REFERENCE = /\$\{([A-Za-z_]\w*)(?::-([^}]*))?\}/g;
-const SERVER_FIELDS = ["command", "args", "env"];
+const PROGRAM_FIELDS = ["command", "args", "env", "safeToRepeat"];
+const HTTP_FIELDS = ["url", "headers", "safeToRepeat"];
 
 const Word = z
   .string("expected text")
@@ -15,12 +17,36 @@ const Argument = Word.refine(
   "variables are replaced only in env, because other users can read a program's arguments",
 );
 
-const McpServer = z.object({
+/** The tools that a model agent calls again if it was stopped during a call. A server can also declare that itself. */
+const SafeToRepeat = z.array(z.string().max(256), "expected a list of tools, as in [list_devices]").max(256).optional();
+
+const ProgramServer = z.object({
   command: Argument.refine((text) => text !== "", "name a program"),
   args: z.array(Argument, "expected a list, as in [-y, some-server]").max(256).optional(),
   env: z.record(z.string().regex(/^[A-Za-z_]\w*$/), Word, 'expected lines such as TOKEN: "${MY_TOKEN}"').optional(),
+  safeToRepeat: SafeToRepeat,
 });
-export type McpServer = z.infer<typeof McpServer>;
+export type ProgramServer = z.infer<typeof ProgramServer>;
+
+/** Only a model agent can use such a server. */
+const HttpServer = z.object({
+  url: A2aFields.shape.url.unwrap(),
+  headers: A2aFields.shape.headers,
+  safeToRepeat: SafeToRepeat,
+});
+export type HttpServer = z.infer<typeof HttpServer>;
+export type McpServer = ProgramServer | HttpServer;
+
+/** A union would report neither form's own message. */
+const McpServer = z.unknown().transform((given, context): McpServer => {
+  const parsed = (isObject(given) && "url" in given ? HttpServer : ProgramServer).safeParse(given);
+  for (const { path, message } of parsed.error?.issues ?? []) context.addIssue({ code: "custom", path, message });
+  return parsed.data ?? z.NEVER;
+});
+
+/** The values in which variables are replaced. */
+export const templatesOf = (server: McpServer): Readonly<Record<string, string>> =>
+  ("url" in server ? server.headers : server.env) ?? {};
 
 export const McpServers = z.record(z.string(), McpServer).superRefine((servers, context) => {
   const names = Object.keys(servers);
@@ -33,31 +59,33 @@ export const McpServers = z.record(z.string(), McpServer).superRefine((servers, 
 });
 
 /**
- * Accepts a map, or the list of a Claude Code subagent. Leaves out, with a warning, the servers that have no command.
+ * Accepts a map, or the list of a Claude Code subagent. Leaves out, with a warning, the servers that the agent cannot use.
  * Returns undefined if none remains.
  */
-export function serversWithCommand(given: unknown, warn: (problem: string) => void): object | undefined {
+export function usableServers(given: unknown, takesUrls: boolean, warn: (problem: string) => void): object | undefined {
   const entries = [given]
     .flat()
     .flatMap((item): [string, unknown][] => (isObject(item) ? Object.entries(item) : [[String(item), null]]));
   const kept = entries.flatMap(([name, server]) => {
-    if (!isObject(server) || server["command"] === undefined) {
+    const isHttp = takesUrls && isObject(server) && server["command"] === undefined && server["url"] !== undefined;
+    if (!isObject(server) || (server["command"] === undefined && !isHttp)) {
       // Text in place of a name may be an address with a secret.
       const which = /^[\w-]{1,64}$/.test(name) ? name : "an entry";
-      warn(`${which} has no effect without a command; add other servers in the agent program's own settings`);
+      const lack = takesUrls ? " or a url" : "; add other servers in the agent program's own settings";
+      warn(`${which} has no effect without a command${lack}`);
       return [];
     }
-    const unknown = Object.keys(server).filter((key) => key !== "type" && !SERVER_FIELDS.includes(key));
-    if (unknown.length > 0) warn(`${unknown.join(", ")} has no effect; a server has command, args and env`);
-    return [
-      [name, Object.fromEntries(SERVER_FIELDS.flatMap((key) => (server[key] === null ? [] : [[key, server[key]]])))],
-    ];
+    const fields = isHttp ? HTTP_FIELDS : PROGRAM_FIELDS;
+    const unknown = Object.keys(server).filter((key) => key !== "type" && !fields.includes(key));
+    if (unknown.length > 0)
+      warn(`${unknown.join(", ")} has no effect; a server has ${isHttp ? "url and headers" : "command, args and env"}`);
+    return [[name, Object.fromEntries(fields.flatMap((key) => (server[key] === null ? [] : [[key, server[key]]])))]];
   });
   return kept.length === 0 ? undefined : (Object.fromEntries(kept) as object);
 }
 
 export const variablesIn = (value: string): string[] => Array.from(value.matchAll(REFERENCE), ([, name = ""]) => name);
 
-/** Replaces each `${NAME}` and `${NAME:-default}` in a value of a server's `env`. */
+/** Replaces each `${NAME}` and `${NAME:-default}` in a value of a server's `env` or `headers`. */
 export const expandVariables = (value: string, valueOf: (name: string, fallback?: string) => string): string =>
   value.replaceAll(REFERENCE, (_, name: string, fallback?: string) => valueOf(name, fallback));

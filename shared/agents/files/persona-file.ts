@@ -5,6 +5,7 @@ import { z } from "zod";
 import { readTextFile } from "../../core/text-file.ts";
 import { containedIn } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
+import { ModelFields } from "./model-fields.ts";
 import { parseFrontMatter } from "./loose-front-matter.ts";
 import { A2aFields } from "./a2a-fields.ts";
 import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, type PresetName, hasThreads } from "./persona.ts";
@@ -19,7 +20,10 @@ export const MAX_PERSONA_BYTES = 64 * 1024;
 export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
 
 /** What a file states, before defaults are filled in. */
-export type PersonaDraft = PersonaFields & A2aFields & Pick<Persona, "name" | "instructions" | "metadata">;
+export type PersonaDraft = PersonaFields &
+  A2aFields &
+  ModelFields &
+  Pick<Persona, "name" | "instructions" | "metadata">;
 
 /** Chooses which fields of the front matter are used. */
 type FieldFilter = (fields: Readonly<Record<string, unknown>>, yaml: YamlFile) => Readonly<Record<string, unknown>>;
@@ -79,11 +83,12 @@ export function parsePersonaFields(
   yaml: YamlFile,
   path: FieldPath = [],
   agent: unknown = given["agent"],
-): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
+): PersonaFields & A2aFields & ModelFields & Pick<Persona, "metadata"> {
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
   const metadata: [string, string][] = [];
-  const a2aFields = agent === "a2a" ? yaml.parse(A2aFields, given, path) : {};
-  const knownNames = agent === "a2a" ? [...FIELD_NAMES, ...Object.keys(A2aFields.shape)] : FIELD_NAMES;
+  const ownSchema = agent === "a2a" ? A2aFields : agent === "model" ? ModelFields : z.object({});
+  const ownFields = yaml.parse<A2aFields & ModelFields>(ownSchema, given, path);
+  const knownNames = [...FIELD_NAMES, ...Object.keys(ownSchema.shape)];
   for (const [key, value] of Object.entries(given)) {
     if (knownNames.includes(key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
@@ -92,12 +97,12 @@ export function parsePersonaFields(
     const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
-  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn, agent === "model"), path);
   fields.permissionRules?.forEach((rule, index, rules) => {
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));
   });
-  return { ...fields, ...a2aFields, metadata: Object.fromEntries(metadata) };
+  return { ...fields, ...ownFields, metadata: Object.fromEntries(metadata) };
 }
 
 /** Fills in the defaults and checks that the fields agree with each other. */

@@ -9,6 +9,7 @@ import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { Peers } from "./peers.ts";
 import { PermissionRules } from "./permission-rules.ts";
 import type { A2aFields } from "./a2a-fields.ts";
+import type { ModelFields } from "./model-fields.ts";
 import { McpServers } from "./mcp-servers.ts";
 import { SandboxHost } from "../sandbox/settings.ts";
 
@@ -25,10 +26,11 @@ export const PRESET_NAMES = [
   "scripted",
   ...COMMAND_PRESETS,
   "a2a",
+  "model",
 ] as const;
 export type PresetName = (typeof PRESET_NAMES)[number];
 /** Presets that need no other field, so that their name alone describes an agent. */
-export const COMPLETE_PRESETS = PRESET_NAMES.filter((name) => ![...COMMAND_PRESETS, "a2a"].includes(name));
+export const COMPLETE_PRESETS = PRESET_NAMES.filter((name) => ![...COMMAND_PRESETS, "a2a", "model"].includes(name));
 
 export const PROMPT_FORMATS = ["text", "json"] as const;
 export type PromptFormat = (typeof PROMPT_FORMATS)[number];
@@ -189,8 +191,9 @@ export const FIELD_NAMES: readonly string[] = Object.keys(PersonaFields.shape);
 
 /** A validated persona with its defaults filled in. It is plain JSON. */
 export type Persona = PersonaFields &
-  A2aFields & {
-    /** Set for an A2A agent whose persona is not a file on the manager's host. */
+  A2aFields &
+  ModelFields & {
+    /** Set for an A2A agent or a model agent whose persona is not a file on the manager's host. */
     readonly isFromClient?: true;
     readonly name: string;
     readonly subscribe: string[];

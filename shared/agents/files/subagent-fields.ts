@@ -2,7 +2,7 @@
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 import { MAX_TEXT_LENGTH } from "./persona.ts";
-import { serversWithCommand } from "./mcp-servers.ts";
+import { usableServers } from "./mcp-servers.ts";
 
 type Warn = (field: string, problem: string) => void;
 
@@ -38,7 +38,11 @@ export function toPersonaName(text: string): string | undefined {
 }
 
 /** A field that becomes `undefined` stays in the result, so that in a team file it overrides the persona's value. */
-export function convertSubagentFields(given: Readonly<Record<string, unknown>>, warn: Warn): Record<string, unknown> {
+export function convertSubagentFields(
+  given: Readonly<Record<string, unknown>>,
+  warn: Warn,
+  takesUrls = false,
+): Record<string, unknown> {
   const fields = { ...given };
   const { description, model } = given;
   if (typeof model === "string" && model.toLowerCase() === "inherit") fields["model"] = undefined;
@@ -58,7 +62,7 @@ export function convertSubagentFields(given: Readonly<Record<string, unknown>>, 
     else fields[field] = [...new Set(tools.flatMap(withSingleRules))];
   }
   if (given["mcpServers"] !== undefined)
-    fields["mcpServers"] = serversWithCommand(given["mcpServers"], (problem) => warn("mcpServers", problem));
+    fields["mcpServers"] = usableServers(given["mcpServers"], takesUrls, (problem) => warn("mcpServers", problem));
   if (given["tools"] === "") warn("tools", "an empty text allows no tools; remove the field to allow all");
   return fields;
 }

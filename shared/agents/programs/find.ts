@@ -3,19 +3,21 @@ import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, isAbsolute, resolve } from "node:path";
 import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { nodeProgram } from "../../core/node-program.ts";
-import { type McpServer, expandVariables } from "../files/mcp-servers.ts";
+import { type McpServer, expandVariables, templatesOf } from "../files/mcp-servers.ts";
 import { PRESET_NAMES, type Persona, type PresetName } from "../files/persona.ts";
 import { type A2aServer, a2aServerOf } from "./a2a-server.ts";
 import { agentEnvironment } from "./environment.ts";
+import { type ModelApi, modelApiOf } from "./model-api.ts";
 import { assertEnforceable } from "./restrictions.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 
-/** `file` is empty for an A2A server that runs by itself. */
+/** `file` is empty for a model agent, and for an A2A server that runs by itself. */
 export type FoundProgram = {
   readonly preset: PresetName;
   readonly file: string;
   readonly args: readonly string[];
   readonly a2a?: A2aServer;
+  readonly model?: ModelApi;
 };
 
 const cannotStart = (persona: Persona, why: string, next: string): CotalError =>
@@ -57,7 +59,9 @@ export function checkLaunch(persona: Persona, cwd: string, env: NodeJS.ProcessEn
   if (unset !== undefined) {
     throw cannotStart(persona, `${unset} is not set in the manager's environment`, "set it and restart the space");
   }
-  for (const [name, { command }] of Object.entries(resolveServers(persona, env))) {
+  for (const [name, server] of Object.entries(resolveServers(persona, env))) {
+    if ("url" in server) continue;
+    const { command } = server;
     // A relative path may exist only in a worktree.
     if ((isAbsolute(command) || !command.includes("/")) && !isOnPath(command, env))
       throw cannotStart(persona, `the program ${command} of the MCP server ${name} was not found`, "install it");
@@ -68,6 +72,7 @@ export function checkLaunch(persona: Persona, cwd: string, env: NodeJS.ProcessEn
     throw cannotStart(persona, "no known agent program is on PATH", next);
   }
   if (preset === "scripted") return { preset, file: nodeProgram(), args: [] };
+  if (preset === "model") return { preset, file: "", args: [], model: modelApiOf(persona, env) };
   const server = preset === "a2a" ? { a2a: a2aServerOf(persona, env) } : undefined;
   if (server !== undefined && persona.command === undefined) return { preset, file: "", args: [], ...server };
   const known = PROGRAMS[preset];
@@ -101,7 +106,7 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Replaces the variables in each MCP server's `env`. Throws if the manager lacks one. */
+/** Replaces the variables in each MCP server's `env` or `headers`. Throws if the manager lacks one. */
 export function resolveServers({ name, mcpServers = {} }: Persona, env: NodeJS.ProcessEnv): Record<string, McpServer> {
   const valueOf = (variable: string, fallback?: string): string => {
     const value = env[variable] || fallback;
@@ -110,10 +115,10 @@ export function resolveServers({ name, mcpServers = {} }: Persona, env: NodeJS.P
     throw notExecuted(ErrorCode.FailedPrecondition, message, "set it and restart the space");
   };
   const expand = (server: McpServer): McpServer => {
-    const values = Object.entries(server.env ?? {}).map(
+    const values = Object.entries(templatesOf(server)).map(
       ([key, text]) => [key, expandVariables(text, valueOf)] as const,
     );
-    return { ...server, env: Object.fromEntries(values) };
+    return { ...server, ["url" in server ? "headers" : "env"]: Object.fromEntries(values) };
   };
   return Object.fromEntries(Object.entries(mcpServers).map(([key, server]) => [key, expand(server)]));
 }

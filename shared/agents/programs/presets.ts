@@ -16,6 +16,8 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   // The built-in agent that gives fixed replies and uses no model.
   scripted: { driver: "acp", passes: ["model", "instructions", "tools"], asks: {} },
   a2a: { driver: "a2a" },
+  // Cotal makes each of its tool calls itself.
+  model: { driver: "model", asks: {} },
   acp: { driver: "acp" },
   terminal: {
     driver: "terminal",

@@ -1,4 +1,5 @@
 /** Refuses a persona that restricts its agent in a way that its program would not obey. */
+import { endpointCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import type { Persona, PresetName } from "../files/persona.ts";
 import { restrictingRules } from "../files/permission-rules.ts";
@@ -34,8 +35,11 @@ function unenforcedList(name: PresetName, persona: Persona): Unenforced | undefi
 }
 
 function unenforcedRule(name: PresetName, persona: Persona): Unenforced | undefined {
-  const hasServers = PRESETS[name].driver === "acp" || PRESETS[name].driver === "terminal";
-  const servers = hasServers ? Object.keys(persona.mcpServers ?? {}) : [];
+  const { driver } = PRESETS[name];
+  const servers = driver === "a2a" || driver === "program" ? [] : Object.keys(persona.mcpServers ?? {});
+  // A model agent's rules name a service as a server, and its commands as tools.
+  if (driver === "model")
+    servers.push(...endpointCapabilities(persona.capabilities ?? []).map(({ endpoint }) => endpoint));
   for (const rule of restrictingRules(persona)) {
     const { server } = rule;
     const which = `its rule ${JSON.stringify(rule)}`;

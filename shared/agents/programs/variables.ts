@@ -1,7 +1,7 @@
 /** The manager's variables that a persona names, and how to compare their values without sending them. */
 import { createHmac } from "node:crypto";
 import { httpUrl } from "../files/a2a-fields.ts";
-import { variablesIn } from "../files/mcp-servers.ts";
+import { templatesOf, variablesIn } from "../files/mcp-servers.ts";
 import type { Persona } from "../files/persona.ts";
 
 /** The metadata in which `cotal team up` names the variable from which it took an A2A agent's `url`. */
@@ -17,7 +17,7 @@ export function credentialVariables({ headers = {}, oauthClient }: Persona): str
 }
 
 export function managerVariables(persona: Persona): string[] {
-  const ofServers = Object.values(persona.mcpServers ?? {}).flatMap(({ env = {} }) => Object.values(env));
+  const ofServers = Object.values(persona.mcpServers ?? {}).flatMap((server) => Object.values(templatesOf(server)));
   return [...new Set([...(persona.env ?? []), ...credentialVariables(persona), ...ofServers.flatMap(variablesIn)])];
 }
 

@@ -3,6 +3,7 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
+import type { ModelApi } from "../../../../shared/agents/programs/model-api.ts";
 import type { AgentActivity, SteerAnswer } from "../../../../shared/agents/contract/activity.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { AgentAccess } from "../../../../shared/identity/client/managed-agent.ts";
@@ -67,6 +68,7 @@ export type AgentCommand = {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   readonly a2a?: A2aServer;
+  readonly model?: ModelApi;
   /** The MCP server that the agent is told to run. */
   readonly mcp: { readonly command: string; readonly args: string[] };
   /** The persona's MCP servers. The agent is told their `command` and `args`, which run them with their `settings`. */

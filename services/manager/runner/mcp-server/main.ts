@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import type { Writable } from "node:stream";
 import { json } from "node:stream/consumers";
-import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
+import type { ProgramServer } from "../../../../shared/agents/files/mcp-servers.ts";
 import { splitLines } from "../../../../shared/core/async/split-lines.ts";
 import type { CallVerdict, ServerQuestion } from "./protocol.ts";
 
@@ -53,7 +53,7 @@ async function relayRequests(server: Writable): Promise<void> {
 }
 
 async function main(): Promise<number> {
-  const { command, args = [], env } = (await askRunner({ server: name })) as McpServer;
+  const { command, args = [], env } = (await askRunner({ server: name })) as ProgramServer;
   const child = spawn(command, args, { env: { ...process.env, ...env }, stdio: ["pipe", "pipe", "inherit"] });
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
   // A write fails only if the server has stopped reading, and its exit reports that.

@@ -2,6 +2,7 @@
  * The MCP servers of a persona. Agent programs put a server's settings in process arguments and in their own logs, so
  * they are told only to run `main.ts`, which fetches the settings from the runner, and has it decide on each tool call.
  */
+import { templatesOf } from "../../../../shared/agents/files/mcp-servers.ts";
 import type { Socket } from "node:net";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { z } from "zod";
@@ -34,12 +35,14 @@ export function serverCommands(
 
 /** Lists the values that must stay out of the agent's log: those from the manager, and those with a secret's name. */
 export function serverSecrets({ launch, command }: Pick<RunnerContext, "launch" | "command">, names: RegExp): string[] {
-  return (command.servers ?? []).flatMap(({ name, settings }) =>
-    Object.entries(settings.env ?? {})
-      .filter(([key, value]) => names.test(key) || value !== launch.persona.mcpServers?.[name]?.env?.[key])
-      // A value such as `Bearer TOKEN` can appear without its first word.
-      .flatMap(([, value]) => [value, value.split(" ").at(-1) ?? ""]),
-  );
+  return (command.servers ?? []).flatMap(({ name, settings }) => {
+    const written = templatesOf(launch.persona.mcpServers?.[name] ?? settings);
+    const secrets = Object.entries(templatesOf(settings)).filter(
+      ([key, value]) => "url" in settings || names.test(key) || value !== written[key],
+    );
+    // A value such as `Bearer TOKEN` can appear without its first word.
+    return secrets.flatMap(([, value]) => [value, value.split(" ").at(-1) ?? ""]);
+  });
 }
 
 /** Decides on a call that is on its way to a server. */

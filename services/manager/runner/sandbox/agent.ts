@@ -19,7 +19,9 @@ export function sandboxed(dir: string, launch: Launch, command: AgentCommand, en
   const shown = [readableDirectory(dir, launch), dirname(agentSocketPath(dir, launch, "mcp"))];
   const mounts = [...state.mounts, ...mountsOf("read", shown)];
   const proxy = limits.hosts && agentSocketPath(dir, launch, "net");
-  const needs = Object.values(persona.mcpServers ?? {}).flatMap((server) => [server.command, ...(server.args ?? [])]);
+  const needs = Object.values(persona.mcpServers ?? {}).flatMap((server) =>
+    "url" in server ? [] : [server.command, ...(server.args ?? [])],
+  );
   const request = { ...command, env: { ...command.env, ...state.env }, cwd, build, mounts, proxy, needs };
   return {
     ...command,

@@ -64,7 +64,7 @@ export type Unenforced = { readonly problem: string; readonly next: string };
 
 export type Preset = {
   /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
-  readonly driver: "acp" | "terminal" | "program" | "a2a";
+  readonly driver: "acp" | "terminal" | "program" | "a2a" | "model";
   /** What to do if the agent does not connect to Cotal's MCP tools. */
   readonly toolsHint?: string;
   /**

@@ -1,0 +1,37 @@
+/** The fields of a persona with `agent: model`. In any other persona, these names are ordinary metadata. */
+import { z } from "zod";
+import { A2aFields } from "./a2a-fields.ts";
+
+export const PROVIDERS = ["openai", "anthropic", "google"] as const;
+export type Provider = (typeof PROVIDERS)[number];
+
+/** YAML scalars arrive as text. */
+const numberIn = (schema: z.ZodType<number>): z.ZodType<number> =>
+  z.preprocess((value) => (typeof value === "string" && /^\d*\.?\d+$/.test(value) ? Number(value) : value), schema);
+
+const Amount = numberIn(z.number("expected the price of a million tokens, such as 2.50").nonnegative());
+
+/** For a million tokens. Tokens that the provider has cached cost as much as others, unless `cachedInput` is set. */
+const Price = z.strictObject(
+  { input: Amount, output: Amount, cachedInput: Amount.optional(), currency: z.string().min(1).max(16).optional() },
+  "expected the prices of a million tokens, as in {input: 3, output: 15}",
+);
+export type Price = z.infer<typeof Price>;
+
+export const ModelFields = z
+  .object({
+    /** The API that `url` speaks. Default: `openai`. Without `url`, it also chooses that company's own server. */
+    provider: z.enum(PROVIDERS, `expected ${PROVIDERS.join(", ")}`),
+    /** The API's base address, such as `http://127.0.0.1:11434/v1`. */
+    url: A2aFields.shape.url.unwrap(),
+    /** The manager's variable that has the key. The message must not repeat a key that was written here. */
+    keyVariable: z.string().regex(/^[A-Z_][A-Z\d_]{0,127}$/, "expected the name of a variable, such as MY_API_KEY"),
+    price: Price,
+    temperature: numberIn(z.number("expected a number from 0 to 2").min(0).max(2)),
+    /** The longest reply of the model. Default: the provider's. */
+    maxOutputTokens: numberIn(z.int("expected a whole number").min(1)),
+    /** How often the model can be called for one request, message or workflow turn. */
+    maxModelCalls: numberIn(z.int("expected a whole number").min(1).max(200)),
+  })
+  .partial();
+export type ModelFields = z.infer<typeof ModelFields>;
