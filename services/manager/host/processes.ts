@@ -48,7 +48,8 @@ export async function startProcess(agent: Agent): Promise<void> {
   const place = { ...agent.context.place, checkout };
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
   const base = usesBaseInstructions(persona) ? await readBase?.() : undefined;
-  const ofRun = goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true };
+  const ofRun =
+    goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true, runId: goal.args.run };
   const resumedBy = goal.args.resume === undefined ? undefined : dotForm(goal.caller.principal);
   const complete = { ...launch, ...ofRun, resumedBy, fresh: restart?.fresh };
   const runner = await startRunner(agent.directory, complete, agent.context.variables().env, base);

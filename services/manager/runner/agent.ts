@@ -1,4 +1,5 @@
-/** Assembles an ACP, A2A or terminal agent: its session, driver, tools, queue and scheduler. */
+/** Assembles an ACP, A2A, terminal or model agent: its session, driver, tools, queue and scheduler. */
+import type { ModelApi } from "../../../shared/agents/programs/model-api.ts";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { hasThreads } from "../../../shared/agents/files/persona.ts";
@@ -8,7 +9,7 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ReasoningStreams } from "./answers/without-reasoning.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
-import type { Controls, RunnerContext } from "./context.ts";
+import { type Controls, type RunnerContext, isModelAgent } from "./context.ts";
 import type { AcpHooks } from "./drivers/acp/driver.ts";
 import type { Child } from "./drivers/child.ts";
 import type { Driver } from "./drivers/driver.ts";
@@ -43,6 +44,8 @@ import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
+/** A role's holders have 256 together. A model agent works on more, because it acknowledges a request when it starts. */
+const MAX_HELD_ROLE_REQUESTS = 64;
 
 /** `child` is the agent's program, unless that runs in a terminal or on its own. */
 export async function driveAgent(
@@ -64,16 +67,21 @@ export async function driveAgent(
   if (launch.fresh === true) store.state.reservedFor = undefined;
   let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
   const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.work.request?.id));
-  const tools = await openToolSocket(runner);
+  // A model agent has no program that would connect.
+  const tools = isModelAgent(runner) ? undefined : await openToolSocket(runner);
   stopping.throwIfAborted();
   const hooks: AcpHooks = {
     permit: async (call, thread) =>
-      isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call, thread),
-    onThreadClosed: tools.disconnect,
+      isOwnTool(call, tools?.names() ?? []) ? { allow: true } : permissions.request(call, thread),
+    onThreadClosed: (thread) => tools?.disconnect(thread),
   };
+  const connecting = openSession(runner, store);
+  const { model } = runner.command;
   const [connected, driver] = await Promise.all([
-    openSession(runner, store),
-    openDriver(runner, child, store, hooks, permissions.request),
+    connecting,
+    model === undefined
+      ? openDriver(runner, child, store, hooks, permissions.request)
+      : openModelDriver(runner, model, store, connecting, permissions),
   ]);
   stopping.throwIfAborted();
 
@@ -82,7 +90,7 @@ export async function driveAgent(
   const effective = isReserved ? withOneConversation(runner) : runner;
   unshareStoredWork(effective, store);
   const session = rememberChannels(connected, store);
-  const queue = new InputQueue(store);
+  const queue = new InputQueue(store, isModelAgent(runner));
   const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
   const parents = new Parents({ transcript: runner.transcript, session, store, queue });
   const workflows = createWorkflowTurns(effective, store, queue, parents);
@@ -113,14 +121,14 @@ export async function driveAgent(
     const [turn, other] = running.all();
     return permissions.request(call, other === undefined ? turn?.thread : undefined, { held });
   });
-  tools.start((thread) => ({
+  tools?.start((thread) => ({
     ...context,
     thread,
     turn: () => running.ofToolCall(thread),
     wasJustInterrupted: () => running.wasJustCancelled(thread),
     mayBlockOthers: (turn) => running.mayBlockOthers(turn),
   }));
-  watchParents(context);
+  if (!isModelAgent(runner)) watchParents(context);
   receiveUntilStopped(context, scheduler);
   publishPresence(context, scheduler);
   return {
@@ -154,10 +162,22 @@ async function openDriver(
   return (await import("./drivers/acp/driver.ts")).openAcp(runner, child, store, hooks);
 }
 
+async function openModelDriver(
+  runner: RunnerContext,
+  api: ModelApi,
+  store: Store,
+  connecting: Promise<Session>,
+  permissions: Permissions,
+): Promise<Driver> {
+  const [{ openModelAgent }, session] = await Promise.all([import("./drivers/model/driver.ts"), connecting]);
+  const accepts = senderFilter(session.me.principal.owner, runner.launch.persona.acceptFrom);
+  return openModelAgent({ ...runner, session, permissions, accepts }, api, store);
+}
+
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */
 async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
   const options = managedAgent(join(runner.dir, AgentFile.Access));
-  const limits = { roleHeld: maxConcurrentTurns(runner) };
+  const limits = { roleHeld: Math.min(maxConcurrentTurns(runner), MAX_HELD_ROLE_REQUESTS) };
   const session = await connect({ ...options, limits, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
   await joinChannels(runner, session, store);

@@ -23,3 +23,6 @@ export type StopReason = "stop" | "retire" | "failure";
 
 /** The control requests that this kind of agent supports. */
 export type Controls = Partial<Commands> & { readonly attach?: (frames: ReplyStream<AttachFrame>) => void };
+
+/** A model agent stores each step of its work in the space, so a repeated turn continues where the last one stopped. */
+export const isModelAgent = ({ command }: Pick<RunnerInput, "command">): boolean => command.preset === "model";

@@ -36,7 +36,7 @@ export function finishTurnsControl({ status, stopping }: TurnContext, scheduler:
   const canStop = (): boolean => {
     const { state, permissions } = status.get();
     const waitingTurns = state === "waiting" ? Math.max(1, permissions.length) : 0;
-    return scheduler.running.all().length <= waitingTurns;
+    return !scheduler.running.isBusy || scheduler.running.all().length <= waitingTurns;
   };
   return async ({ withinMs }) => {
     scheduler.expectStop(withinMs + STOP_WITHIN_MS);

@@ -32,6 +32,9 @@ export type TrackedRequest = Pick<
   usage?: ReportedUsage;
   /** Whether its first turn lacked the thread's earlier conversation. */
   conversationLost?: boolean;
+  conversationShortened?: boolean | undefined;
+  /** Set if its conversation is stored in the space. The agent then knows for certain whether that was lost. */
+  isResumable?: boolean;
   /** Why each earlier answer did not match the schema. */
   mismatches?: string[];
 };
@@ -195,6 +198,8 @@ export type StoredState = ConversationState & {
   reservedFor?: string | undefined;
   /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
   switches?: number;
+  /** When a model agent was last restarted with `--fresh`. Its model reads no round from before. */
+  freshAt?: number;
   /** The commands that need no more approval. */
   always?: { readonly salt: string; readonly hashes: string[] };
   /** The reason, if someone paused the agent. */

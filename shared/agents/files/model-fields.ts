@@ -5,6 +5,9 @@ import { A2aFields } from "./a2a-fields.ts";
 export const PROVIDERS = ["openai", "anthropic", "google"] as const;
 export type Provider = (typeof PROVIDERS)[number];
 
+/** The values of a model agent's `variant`. */
+export const REASONING_EFFORTS = ["none", "minimal", "low", "medium", "high", "xhigh", "max"] as const;
+
 /** YAML scalars arrive as text. */
 const numberIn = (schema: z.ZodType<number>): z.ZodType<number> =>
   z.preprocess((value) => (typeof value === "string" && /^\d*\.?\d+$/.test(value) ? Number(value) : value), schema);

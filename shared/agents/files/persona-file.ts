@@ -5,7 +5,7 @@ import { z } from "zod";
 import { readTextFile } from "../../core/text-file.ts";
 import { containedIn } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
-import { ModelFields } from "./model-fields.ts";
+import { ModelFields, PROVIDERS, REASONING_EFFORTS } from "./model-fields.ts";
 import { parseFrontMatter } from "./loose-front-matter.ts";
 import { A2aFields } from "./a2a-fields.ts";
 import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, type PresetName, hasThreads } from "./persona.ts";
@@ -130,6 +130,9 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
     );
   }
   if (draft.agent === "a2a") checkA2aPersona(draft, yaml, path);
+  if (draft.agent === "model") checkModelPersona(draft, yaml, path);
+  else if ((draft.maxConcurrentTurns ?? 1) > MAX_PROGRAM_TURNS)
+    throw yaml.error([...path, "maxConcurrentTurns"], `expected at most ${MAX_PROGRAM_TURNS}`);
   if (draft.conversations === "per-thread" && (draft.agent === "terminal" || draft.agent === "program")) {
     const problem = `Cotal cannot keep the conversations of agent: ${draft.agent} apart`;
     throw yaml.error([...path, "conversations"], problem, "use an ACP agent, or remove this field");
@@ -162,6 +165,24 @@ function checkA2aPersona(draft: PersonaDraft, yaml: YamlFile, path: FieldPath): 
       "Cotal cannot confine an A2A server",
       "remove sandbox, and run it in a container",
     );
+  }
+}
+
+function checkModelPersona(draft: PersonaDraft, yaml: YamlFile, path: FieldPath): void {
+  const { model, url, provider, variant } = draft;
+  if (model === undefined) throw yaml.error([...path, "agent"], "it needs a model", "add one, as in model: qwen3");
+  if (url === undefined && provider === undefined) {
+    const next = `add a url such as http://127.0.0.1:11434/v1, or a provider: ${PROVIDERS.join(", ")}`;
+    throw yaml.error([...path, "model"], "nothing says where this model is", next);
+  }
+  if (variant !== undefined && !REASONING_EFFORTS.some((effort) => effort === variant))
+    throw yaml.error([...path, "variant"], `expected an effort of reasoning: ${REASONING_EFFORTS.join(", ")}`);
+  for (const field of ["command", "launchOptions"] as const)
+    if (draft[field] !== undefined)
+      throw yaml.error([...path, field], "a model agent has no program", "remove this field");
+  if (sandboxOf(draft) !== undefined) {
+    const problem = "a model agent has no shell or files to confine, and its MCP servers would not be confined";
+    throw yaml.error([...path, "sandbox"], problem, "remove sandbox");
   }
 }
 

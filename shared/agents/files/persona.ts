@@ -36,7 +36,9 @@ export const PROMPT_FORMATS = ["text", "json"] as const;
 export type PromptFormat = (typeof PROMPT_FORMATS)[number];
 
 export const MAX_TEXT_LENGTH = 4096;
-const MAX_CONCURRENT_TURNS = 64;
+/** For an agent with a program. A model agent can have many more. */
+export const MAX_PROGRAM_TURNS = 64;
+const MAX_CONCURRENT_TURNS = 4096;
 const MAX_LIST_LENGTH = 256;
 /** Node's timers fire at once for delays over 24.8 days. */
 const DURATION_FORMAT = { pattern: /^(\d{1,9}) ?(ms|[smhd])$/, minMs: 1, maxMs: 24 * 86_400_000 };
@@ -150,7 +152,7 @@ export const PersonaFields = z
     acceptFrom: listOf(Text),
     /** With `shared`, all senders have one conversation. By default, each sender and thread has its own. */
     conversations: z.enum(["shared", "per-thread"], "expected shared or per-thread"),
-    /** How many of those conversations can have a turn at once. Default: 1. */
+    /** How many of those conversations can have a turn at once. Default: 1, for an A2A agent 16, and for a model agent 512. */
     maxConcurrentTurns: wholeNumber(1).refine(
       (count) => count <= MAX_CONCURRENT_TURNS,
       `expected at most ${MAX_CONCURRENT_TURNS}`,

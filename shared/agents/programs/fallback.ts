@@ -72,7 +72,9 @@ function presetPersona(name: string, { source, persona: own }: FoundPersona): Re
 
 /** A client must not combine its own settings, such as `cwd` and `acceptFrom`, with a file's program or secrets. */
 function assertTrusted(own: FoundPersona, { persona }: Pick<FoundPersona, "persona">): void {
-  const field = (["command", "env", "launchOptions"] as const).find((name) => persona[name] !== undefined);
+  const field = (["command", "env", "launchOptions", "url", "keyVariable"] as const).find(
+    (name) => persona[name] !== undefined,
+  );
   if (own.source !== "file" && field !== undefined) {
     throw new Error(`it sets ${field}, so only a persona file on the manager's host can fall back to it`);
   }
@@ -81,7 +83,10 @@ function assertTrusted(own: FoundPersona, { persona }: Pick<FoundPersona, "perso
 /** Throws if the fallback's program would ignore a restriction that the agent's own program obeys. */
 function assertEnforced(own: Persona, fallback: Persona): void {
   const [before, after] = [PRESETS[own.agent ?? "acp"], PRESETS[fallback.agent ?? "acp"]];
-  if (before.driver !== "acp" || after.driver !== "acp") throw new Error("both programs must speak ACP");
+  if (before.driver === "model" || after.driver === "model") {
+    // Only another model agent can read the stored conversation.
+    if (before.driver !== after.driver) throw new Error("both must be model agents");
+  } else if (before.driver !== "acp" || after.driver !== "acp") throw new Error("both programs must speak ACP");
   if (mustAsk(own) && before.asks !== undefined && after.asks === undefined) {
     throw new Error(`Cotal cannot make its program obey permissions: ${own.permissions}`);
   }
@@ -125,6 +130,7 @@ export function withFallback(own: Persona, fallback: Persona): Persona {
     model,
     variant,
     programAsks,
+    ...(agent === "model" && modelSettingsOf(fallback)),
     permissions: permissions ?? own.permissions,
     permissionRules: rules.length === 0 ? undefined : rules,
     // A fallback that asks about every command keeps doing so.
@@ -135,4 +141,10 @@ export function withFallback(own: Persona, fallback: Persona): Persona {
     maxTokensPerDay: lower("maxTokensPerDay", Infinity),
     instructions: [...new Set([own.instructions, fallback.instructions])].join("\n\n").trim(),
   };
+}
+
+/** A key must go only to the server that its own persona names, so none of these is inherited. */
+function modelSettingsOf(fallback: Persona): Partial<Persona> {
+  const { provider, url, keyVariable, price, temperature, maxOutputTokens } = fallback;
+  return { provider, url, keyVariable, price, temperature, maxOutputTokens };
 }

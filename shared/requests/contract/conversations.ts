@@ -61,6 +61,8 @@ export const ModelStep = z.object({
   durationMs: z.int(),
   /** The characters of the prompt's messages. */
   promptLength: z.int(),
+  /** A digest of the model's name, its instructions and its tools. */
+  setup: z.string().optional(),
   /** Set if the prompt left something out: the rounds before `from`, and what a tool's result has beyond `resultLength`. */
   shortened: z.object({ from: z.int(), resultLength: z.int().optional() }).optional(),
 });

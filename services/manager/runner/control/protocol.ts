@@ -36,6 +36,7 @@ export type Launch = {
   readonly place?: Omit<Sandbox, "hosts"> | undefined;
   /** Whether a workflow run has spawned the agent. */
   readonly belongsToRun?: boolean | undefined;
+  readonly runId?: string | undefined;
   /** The sender who has spawned the agent with another one's transcript. */
   readonly resumedBy?: string | undefined;
   /** Starts a new conversation instead of reopening the last one. */
@@ -97,6 +98,8 @@ export const DEFAULT_TIMINGS = {
   toolsMs: 10_000,
   /** How long a permission request waits for a decision before it is denied. */
   approvalMs: 30 * 60_000,
+  /** The same for a model agent, whose wait holds up nothing else. No request is open for longer. */
+  modelApprovalMs: 7 * 86_400_000,
   /** How long `cotal_request` waits for an answer. MCP clients commonly give up after 60 seconds. */
   peerWaitMs: 45_000,
   /** How long the agent waits for a peer to start on a message that may only thank that peer. */

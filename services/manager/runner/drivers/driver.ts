@@ -1,13 +1,15 @@
-/** What the turn scheduler needs from an ACP, A2A or terminal agent. */
+/** What the turn scheduler needs from an ACP, A2A, terminal or model agent. */
+import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
+import type { Usage } from "../../../../shared/requests/contract/usage.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
-import type { FileToSend } from "../../../../shared/requests/client/types.ts";
+import type { RequestOptions, FileToSend } from "../../../../shared/requests/client/types.ts";
 import type { ReceivedMessage } from "../../../../shared/requests/client/work.ts";
 import type { ListedPart } from "../../../../shared/requests/contract/answer-parts.ts";
-import type { Part } from "../../../../shared/messaging/contract/parts.ts";
+import type { ArtifactPart, Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import type { PromptMessage } from "../prompts/message.ts";
@@ -15,32 +17,43 @@ import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answ
 
 export type ConditionCode = PresenceCondition["code"];
 
-export type PromptResult = { readonly tokens?: number | undefined } & (
-  | {
-      readonly ended: "normally";
-      readonly text: string;
-      /** Set if the text was too long, and its middle is missing. */
-      readonly isTruncated?: boolean;
-      /** When the agent wrote the text, on the clock of `performance.now()`. */
-      readonly writtenAt?: number;
-      /** Why the agent stopped before it had finished, as in "the model refused". */
-      readonly stoppedEarly?: string | undefined;
-      /** Set if the agent wrote nothing after its last tool call. */
-      readonly endedSilently?: boolean;
-      /** Set if no earlier turn has ended in this conversation. */
-      readonly isNewConversation?: boolean;
-    }
-  | {
-      readonly ended: "with-error";
-      readonly message: string;
-      /** Set if the model's provider is at fault, not the prompt. */
-      readonly outage?: ConditionCode | undefined;
-      /** Set if the error could also be about this prompt alone, as other turns will show. */
-      readonly isUncertain?: boolean | undefined;
-      /** When the provider's usage limit resets, if that is the cause. In epoch milliseconds. */
-      readonly resetsAt?: number | undefined;
-    }
-);
+type Used = {
+  readonly tokens?: number | undefined;
+  /** What the turn's work has used in all, also in earlier turns and at other holders. Only a model agent knows that. */
+  readonly total?: Usage | undefined;
+};
+
+export type PromptResult = Used &
+  (
+    | {
+        readonly ended: "normally";
+        readonly text: string;
+        /** Set if the text was too long, and its middle is missing. */
+        readonly isTruncated?: boolean;
+        /** When the agent wrote the text, on the clock of `performance.now()`. */
+        readonly writtenAt?: number;
+        /** Why the agent stopped before it had finished, as in "the model refused". */
+        readonly stoppedEarly?: string | undefined;
+        /** Set if the agent wrote nothing after its last tool call. */
+        readonly endedSilently?: boolean;
+        /** Set if no earlier turn has ended in this conversation. */
+        readonly isNewConversation?: boolean;
+        /** Set if the model did not get all of the conversation. */
+        readonly isShortened?: boolean;
+      }
+    | {
+        readonly ended: "with-error";
+        readonly message: string;
+        /** Set if the model's provider is at fault, not the prompt. */
+        readonly outage?: ConditionCode | undefined;
+        /** Set if the error could also be about this prompt alone, as other turns will show. */
+        readonly isUncertain?: boolean | undefined;
+        /** When the provider's usage limit resets, if that is the cause. In epoch milliseconds. */
+        readonly resetsAt?: number | undefined;
+        /** Set if the turn is repeated despite `isFailureFinal`. */
+        readonly isRepeatable?: boolean;
+      }
+  );
 
 export type TurnEnd = Extract<PromptResult, { ended: "normally" }>;
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
@@ -103,6 +116,24 @@ export type PlainMessage = {
   readonly lastAttempt?: string | undefined;
 };
 
+/** What a driver that makes the model's tool calls itself needs from its turn. */
+export type TurnAccess = {
+  /** False for a reply that nobody expects an answer to. */
+  readonly needsAnswer: boolean;
+  /** The files of its message. */
+  readonly files: readonly ArtifactPart[];
+  readonly canAsk: boolean;
+  readonly ask: (questions: readonly AgentQuestion[]) => void;
+  /** Makes a request to a peer part of the turn's work. */
+  readonly childOptions: (to: RequestTarget) => RequestOptions;
+  /** Until the promise settles, the turn holds no slot, and its time does not count. */
+  readonly wait: <T>(promise: Promise<T>) => Promise<T>;
+  /** Says that a repeat of the turn would not start from the beginning, so that its earlier crashes no longer count. */
+  readonly noteProgress: () => void;
+  /** Whether its work has been cancelled for good. */
+  readonly isInterrupted: () => boolean;
+};
+
 /** `outage` says why an agent's server cannot be reached. */
 export type RemoteHealth = { readonly skills: readonly RosterSkill[]; readonly outage?: string };
 
@@ -123,7 +154,12 @@ export type Driver = {
   /** A running total of this conversation's cost. Absent if the agent has no other conversation. */
   readonly spent?: () => number;
   /** Runs one turn, whose `text` is the complete prompt for a model. Never rejects. */
-  readonly prompt: (text: string, message: PlainMessage, listener?: OutputListener) => Promise<PromptResult>;
+  readonly prompt: (
+    text: string,
+    message: PlainMessage,
+    listener: OutputListener | undefined,
+    turn: TurnAccess,
+  ) => Promise<PromptResult>;
   /** Default: `json`. */
   readonly promptFormat?: PromptFormat;
   /** Whether the conversation would survive a restart of the program. */

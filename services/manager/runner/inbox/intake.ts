@@ -1,9 +1,10 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
 import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { isModelAgent } from "../context.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { ROLE_OFFERS, notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
-import { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
+import { ReplyPart, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { NOT_NEEDED } from "../peers/parents.ts";
 import type { Input } from "../store.ts";
@@ -51,6 +52,8 @@ export function admit(context: TurnContext, item: InboxItem): void {
   if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
   if (isProgressReport(item)) return item.ack();
   if (!context.accepts(item.from.id)) return refuse(context, item, NOT_ACCEPTED);
+  // A model agent reads the results of its requests from the delivery service.
+  if (isModelAgent(context) && item.kind === "dm" && requestIdOf(item.replyTo) !== undefined) return item.ack();
   const key = keyOf(item);
   if (queue.mergeRedelivery(key, item)) return;
   if (item.kind === "dm" && context.store.state.unneededChildren.includes(answeredId(item) ?? "")) {

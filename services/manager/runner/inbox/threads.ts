@@ -5,6 +5,7 @@
  * is one thread, because its senders read each other's text anyway. The main conversation, which has no thread, is used only
  * by a run's agent.
  */
+import { covers } from "../../../../shared/core/contract/channels.ts";
 import { createHash, randomUUID } from "node:crypto";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
@@ -30,12 +31,15 @@ const MAX_SENT_MESSAGES = 512;
 const MAX_THREADS_OF_RUN = 512;
 /** A server is built for several requests at once. */
 const A2A_TURNS = 16;
+const MODEL_TURNS = 512;
 
 /** OpenCode starts one tool server for all its conversations, so a tool call does not show which one makes it. */
 export const sharesToolServer = ({ preset }: AgentCommand): boolean => preset === "opencode";
 
-export const maxConcurrentTurns = ({ launch: { persona }, command }: RunnerInput): number =>
-  hasThreads(persona) && !sharesToolServer(command) ? (persona.maxConcurrentTurns ?? (command.a2a ? A2A_TURNS : 1)) : 1;
+export function maxConcurrentTurns({ launch: { persona }, command }: RunnerInput): number {
+  if (!hasThreads(persona) || sharesToolServer(command)) return 1;
+  return persona.maxConcurrentTurns ?? (command.model ? MODEL_TURNS : command.a2a ? A2A_TURNS : 1);
+}
 
 /** Whether the agent has one conversation for its run, and others only for the callers of its role. */
 export const hasRunConversation = ({ belongsToRun, persona }: Launch): boolean =>
@@ -67,14 +71,15 @@ export function threadKeyOf(sender: string, contextId: string): string {
     .slice(0, 32);
 }
 
-/** A quiet post has no thread. It joins the next turn for any channel, or for the main conversation. */
+/** A post of a `quiet` channel has no thread. It joins the next turn for any channel, or for the main conversation. */
 export function threadOfMessage(
   { launch, store }: RunnerInput & { readonly store: Store },
   item: InboxItem,
   exchange: Exchange | undefined,
   kind: Input["kind"],
 ): string | undefined {
-  if (!hasThreads(launch.persona) || kind === "quiet-post") return undefined;
+  const isQuiet = item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel);
+  if (!hasThreads(launch.persona) || isQuiet) return undefined;
   const [, askedFrom, recipient] = store.state.sentFrom?.find(([id]) => id === answeredId(item)) ?? [];
   // A person's reply is a request, whose answer must not show that conversation to anyone else.
   const mayContinue = kind === "reply" || (item.kind === "dm" && item.from.id === recipient);

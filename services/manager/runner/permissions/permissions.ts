@@ -5,7 +5,7 @@
 import { randomUUID, scryptSync } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { type McpTool, isSameTool } from "../../../../shared/agents/files/rules/mcp-tools.ts";
-import type { RunnerContext } from "../context.ts";
+import { type RunnerContext, isModelAgent } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
 import type { Decision } from "../drivers/driver.ts";
 import { findPreapproval } from "./preapproved.ts";
@@ -28,11 +28,17 @@ type RequestOptions = {
   readonly needsPerson?: boolean;
   /** Set for a call on its way to one of the persona's MCP servers. Aborting it withdraws the request. */
   readonly held?: AbortSignal;
+  /** Set for a command that its service declares as `read`. Only a rule makes it wait for an approval. */
+  readonly onlyReads?: boolean | undefined;
+  /** Wraps the wait for a person. */
+  readonly whileAsking?: (decision: Promise<Decision>) => Promise<Decision>;
 };
 
 export type Permissions = {
   readonly request: (toolCall: ToolCallUpdate, thread?: string, options?: RequestOptions) => Promise<Decision>;
   readonly decide: Commands["decide"];
+  /** Whether a tool's calls are denied, whatever their arguments. */
+  readonly alwaysDenies: (toolCall: ToolCallUpdate) => boolean;
   /** Both apply to one conversation: that of the thread, or the main one. */
   readonly withdrawAll: (thread?: string) => void;
   readonly isWaiting: (thread?: string) => boolean;
@@ -59,6 +65,7 @@ type RequestOf = (thread: string | undefined) => string | undefined;
 export function createPermissions(context: RunnerContext, store: Store, requestOf?: RequestOf): Permissions {
   const { launch, status, transcript, timings } = context;
   const { permissions: policy, permissionRules: rules = [] } = launch.persona;
+  const approvalMs = isModelAgent(context) ? timings.modelApprovalMs : timings.approvalMs;
   const cwd = realPath("/", launch.cwd) ?? launch.cwd;
   /** Calls that a person has approved for the program, and that have yet to reach their MCP server. */
   const approvedCalls: { readonly mcp: McpTool; readonly thread: string | undefined }[] = [];
@@ -73,9 +80,9 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
   };
   const ask = (question: Question, withdrawal?: AbortSignal): Promise<Decision> =>
     new Promise((resolve) => {
-      const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + timings.approvalMs];
+      const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + approvalMs];
       const request = { id: randomUUID(), ...question.shown, ...(forRequest && { forRequest }), expiresAt };
-      const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), timings.approvalMs);
+      const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), approvalMs);
       const settle: OpenRequest["settle"] = (decision, how) => {
         clearTimeout(timer);
         open.delete(request.id);
@@ -111,12 +118,14 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       if (ruled === undefined && (await readsProject(context, call, facts, cwd))) return { allow: true };
       if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
       if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
+      if (ruled === undefined && options?.onlyReads === true) return decided(true, "Allowed, because it only reads");
       const preapproval = ruled === undefined ? findPreapproval(context, facts, cwd) : undefined;
       if (preapproval === "check") return decided(true, "Allowed as one of the project's checks");
       if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
       const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
       if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
       if (options?.held !== undefined && takeApproval(facts.mcp)) return { allow: true };
+      if (options?.held?.aborted === true) return { allow: undefined };
       if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
 
       const title = headingOf(call, facts, name);
@@ -129,7 +138,8 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
           ? undefined
           : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
       const shown = fits({ title, detail, details }) ? { title, detail, details } : { title, detail };
-      const decision = await ask({ name, exact, thread, shown }, options?.held);
+      const asking = ask({ name, exact, thread, shown }, options?.held);
+      const decision = await (options?.whileAsking?.(asking) ?? asking);
       if (decision.allow === true && facts.mcp !== undefined && options?.held === undefined)
         pushBounded(approvedCalls, { mcp: facts.mcp, thread }, MAX_APPROVED_CALLS);
       return decision;
@@ -147,6 +157,10 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       if (exact === undefined) return settle({ allow }, `Approved${who}, only once, as it cannot be remembered`);
       allowAlways(store, exact);
       settle({ allow }, `Approved${who}, for good`);
+    },
+    alwaysDenies: (call) => {
+      const ruled = applyRules(rules, readToolCall(call, context.command.preset, cwd), cwd);
+      return ruled === "deny" || (ruled === undefined && policy === "deny");
     },
     isWaiting: (thread) => openIn(thread).length > 0,
     withdrawAll: (thread) => {

@@ -19,6 +19,8 @@ const MAX_CHANGED_LINES = 4000;
 export function titleOf(call: ToolCallUpdate): string {
   const mcp = mcpToolOf(call);
   if (mcp === undefined || mcp.server === "") return call.title ?? "";
+  if (at(call, "_meta", "cotal", "isCommand") === true)
+    return `Call the command ${JSON.stringify(mcp.tool)} of the service ${JSON.stringify(mcp.server)}`;
   return `Call the tool ${JSON.stringify(mcp.tool)} of the MCP server ${JSON.stringify(mcp.server)}`;
 }
 

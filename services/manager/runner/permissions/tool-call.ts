@@ -52,6 +52,12 @@ export const asMcpCall = (call: ToolCallUpdate, mcp: McpTool): ToolCallUpdate =>
   _meta: { cotal: { mcp } },
 });
 
+/** A model agent's call of a service's command. Rules name the service as its `server`, and the command as its `tool`. */
+export const asCommandCall = (mcp: McpTool): ToolCallUpdate => ({
+  toolCallId: "",
+  _meta: { cotal: { mcp, isCommand: true } },
+});
+
 /** OpenCode names an MCP tool only in the title, as `SERVER_TOOL`. `servers` are those of the persona. */
 export function withOpenCodeTool(call: ToolCallUpdate, servers: readonly string[]): ToolCallUpdate {
   const title = call.title ?? "";

@@ -13,7 +13,7 @@ import type { CallFacts } from "../permissions/tool-call.ts";
 
 type Place = Pick<RunnerContext, "dir" | "launch" | "command">;
 
-const PREFIX = "attached-";
+export const ATTACHED_PREFIX = "attached-";
 /** Has a directory for each conversation. */
 const CONVERSATIONS = "attached";
 const CHARSET = /;\s*charset\s*=\s*"?([\w.:-]{1,40})/i;
@@ -56,37 +56,47 @@ export function attachFiles(place: Place, { files = [] }: WorkflowTurn, thread?:
 
 /** The agent may read a file with such a name without asking. */
 export const attachedName = (id: string, name: string): string =>
-  `${PREFIX}${id.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
+  `${ATTACHED_PREFIX}${id.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
+
+export function imageTypeOf(bytes: Buffer): string | undefined {
+  const start = bytes.toString("hex", 0, 12);
+  return Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start))?.[0];
+}
 
 /** `mediaType` is what the sender has declared. */
 export function describeFile(name: string, path: string, bytes: Buffer, mediaType = ""): AttachedFile {
-  const start = bytes.toString("hex", 0, 12);
-  const [imageType] = Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start)) ?? [];
-  if (imageType === undefined) return { name, path, ...textOf(bytes, mediaType) };
+  const imageType = imageTypeOf(bytes);
+  if (imageType === undefined) return { name, path, ...shownText(decodeText(bytes, mediaType)) };
   return bytes.length > MAX_IMAGE_BYTES ? { name, path } : { name, path, imageType };
 }
 
-/** Some programs cannot read outside their directory, so the prompt has the end of a log, where its error usually is. */
-function textOf(bytes: Buffer, mediaType: string): Pick<AttachedFile, "text" | "whyNoText"> {
+type FileText = Pick<AttachedFile, "text" | "whyNoText">;
+
+/** Has neither field for a binary file. */
+export function decodeText(bytes: Buffer, mediaType: string): FileText {
   const declared = CHARSET.exec(mediaType)?.[1];
-  let text: string;
   try {
-    text = new TextDecoder(getBOMEncoding(bytes) ?? declared ?? "utf-8", { fatal: true }).decode(bytes);
+    const text = new TextDecoder(getBOMEncoding(bytes) ?? declared ?? "utf-8", { fatal: true }).decode(bytes);
+    return text.includes("\0") ? {} : { text };
   } catch {
     if (declared !== undefined) return { whyNoText: `it cannot be read in its declared encoding, ${declared}` };
     return bytes.includes(0)
       ? {}
       : { whyNoText: "it is not UTF-8 text, and its sender has declared no other encoding" };
   }
-  if (text.includes("\0")) return {};
+}
+
+/** Some programs cannot read outside their directory, so the prompt has the end of a log, where its error usually is. */
+function shownText(decoded: FileText): FileText {
+  const { text = "" } = decoded;
   const omitted = text.length - MAX_TEXT_LENGTH;
-  if (omitted <= 0) return { text };
+  if (omitted <= 0) return decoded;
   return { text: `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}` };
 }
 
 export function readsAttachedFiles(place: Place, { kind, paths, hidesPaths }: CallFacts, thread?: string): boolean {
   const isAttached = (path = ""): boolean =>
-    basename(path).startsWith(PREFIX) && dirname(path) === realPath("/", attachmentDirectory(place, thread));
+    basename(path).startsWith(ATTACHED_PREFIX) && dirname(path) === realPath("/", attachmentDirectory(place, thread));
   return (
     kind === "read" &&
     hidesPaths !== true &&

@@ -1,6 +1,7 @@
 /** Puts a turn's inputs together: as a prompt for a model, and as a plain message for a program without one. */
 import { hasSmallModel, hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { text as textPart } from "../../../../shared/messaging/contract/parts.ts";
+import { isModelAgent } from "../context.ts";
 import type { Driver, PlainMessage } from "../drivers/driver.ts";
 import type { Input } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
@@ -21,6 +22,7 @@ export const readerOf = (context: TurnContext, driver: Driver): Reader => ({
 });
 
 export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reader, isRetry: boolean): string {
+  if (isModelAgent(context)) return modelInputOf(context, turn, { ...reader, format: "text", expands: false });
   const { hungCall, omittedPosts } = context.store.state;
   const hasHung = hungCall?.keys.includes(turn.key) === true;
   const posts = turn.inputs.filter(isPost).map(({ message }) => message);
@@ -33,6 +35,25 @@ export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reade
   if (posts.length > 0) sections.push({ heading: Heading.Posts, messages: posts });
   if (addressed) sections.push({ heading: headingOf(context, turn, addressed, reader), messages: [turn.work.message] });
   return writePrompt(sections, reader);
+}
+
+/** A conversation with one sender needs no word of ours. In any other, each text says whose it is. */
+function modelInputOf({ launch, store }: TurnContext, { inputs }: PromptedTurn, reader: Reader): string {
+  const addressed = inputs.filter((input) => !isPost(input));
+  const [first] = addressed;
+  const hasOneSender = first?.thread !== undefined && first.message.channel === undefined;
+  const isFromOwnRun = first?.kind === "workflow" && launch.belongsToRun === true;
+  if (inputs.length === 1 && (hasOneSender || isFromOwnRun)) return first.message.text?.toWellFormed() ?? "";
+
+  const posts = inputs.filter(isPost);
+  const messages = [...posts, ...addressed].map(({ message: { kind, from, channel, text } }) => ({
+    kind,
+    from,
+    channel,
+    text,
+  }));
+  const heading = posts.length > 0 && store.state.omittedPosts !== undefined ? "Earlier posts are left out." : "";
+  return writePrompt([{ heading, messages }], reader);
 }
 
 function headingOf(

@@ -37,7 +37,10 @@ export function endingOf({ result, cancellation, hasOutcome, isReleased, isBlame
   const isFinished = result.ended === "normally" && (hasOutcome || result.stoppedEarly === undefined);
   if (cancellation === "interrupted" || (cancellation === "suspended" && !isFinished)) return { kind: cancellation };
   if (cancellation === "timed-out") return failure("the turn took longer than turnTimeout", "timeout");
-  if (cancellation === "stalled") return failure(stallMessage(stallLimit), "unknown");
+  if (cancellation === "stalled") {
+    const repeatable = result.ended === "with-error" && result.isRepeatable === true && { isRepeatable: true };
+    return failure(stallMessage(stallLimit), "unknown", repeatable);
+  }
   if (isReleased && !isFinished) {
     // Its turn has ended as intended, without an answer.
     const isNewConversation = result.ended === "normally" ? result.isNewConversation : undefined;
@@ -52,9 +55,9 @@ export function endingOf({ result, cancellation, hasOutcome, isReleased, isBlame
 
 export const stallMessage = (limit: string): string => `it was interrupted after ${limit} of silence, its stallTimeout`;
 
-const failure = (message: string, cause: "timeout" | "unknown"): Ending => ({
+const failure = (message: string, cause: "timeout" | "unknown", facts: Partial<TurnError> | false = false): Ending => ({
   kind: "failed",
-  error: { ended: "with-error", message },
+  error: { ...facts, ended: "with-error", message },
   cause,
 });
 
@@ -100,7 +103,8 @@ export function nextStep(ending: Ending, facts: FailureFacts): NextStep {
   const mayPass = cause === "input" && TEMPORARY.has(ending.error.outage);
   if (mayPass && facts.postponements < MAX_POSTPONEMENTS) return { action: "postpone", error };
   if (error.outage !== undefined) return { action: "retry", error, isCounted: false };
-  if (facts.isFailureFinal) return { action: "give-up", status: "failed", why: error.message };
+  if (facts.isFailureFinal && error.isRepeatable !== true)
+    return { action: "give-up", status: "failed", why: error.message };
   if (facts.failures < MAX_FAILURES) return { action: "retry", error, isCounted: true };
 
   const why = `its turn failed ${MAX_FAILURES} times (${error.message})`;

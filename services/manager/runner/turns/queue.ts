@@ -22,6 +22,9 @@ const MAX_HANDLED = 512;
 const MAX_POSTS_PER_TURN = 50;
 const MAX_POSTS_LENGTH = 32 * 1024;
 const MAX_SAVED_LENGTH = 256 * 1024;
+/** A model agent saves every request that it works on. Further ones stay unacknowledged at the broker. */
+const MAX_SAVED_LENGTH_IF_RESUMABLE = 16 * 2 ** 20;
+const ADOPTION_DELAY_MS = 100;
 
 /** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
 export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === "quiet-post";
@@ -44,9 +47,14 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
   readonly #store: Store;
   readonly #entries = new Map<string, { input: Input; acknowledger: Acknowledger | undefined; at: number }>();
 
-  constructor(store: Store) {
+  readonly #isResumable: boolean;
+  readonly #toAdopt: Input[] = [];
+
+  /** `isResumable` says that a repeated turn continues from stored steps. */
+  constructor(store: Store, isResumable = false) {
     super();
     this.#store = store;
+    this.#isResumable = isResumable;
   }
 
   all(): Input[] {
@@ -77,7 +85,10 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
       if (wasQueued && input.kind === "quiet-post") this.#store.state.omittedPosts = undefined;
       this.setFailures(input, undefined);
       this.suspects.remove(input.key);
-      if (traitsOf(input).isFromInbox && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
+      // A resumable request can come back from another holder. If it has ended instead, `begin` says so.
+      const mayReturn = this.#isResumable && traitsOf(input).isRecorded;
+      if (traitsOf(input).isFromInbox && !isPost(input) && !mayReturn)
+        pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
       if (input.kind === "post") pushBounded(this.#store.state.handledPosts, input.key, MAX_HANDLED);
     }
     this.#recordUnread();
@@ -99,16 +110,30 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     else this.finish([input]);
   }
 
-  /** Takes a role request from the broker for good, so that others can be fetched while it waits. */
-  adopt(input: Input): void {
-    const entry = this.#entries.get(input.key);
-    if (entry === undefined) return;
-    entry.input = { ...input, kind: "request" };
-    this.#recordUnread();
-    if (!this.#store.state.unread.includes(entry.input)) return void (entry.input = input);
-    this.#store.save();
-    entry.acknowledger?.ack();
-    entry.acknowledger = undefined;
+  /** Takes requests from the broker for good, so that others can be fetched while they wait. Only saved ones are taken. */
+  adopt(...inputs: Input[]): void {
+    const entries = inputs.flatMap(({ key }) => this.#entries.get(key) ?? []);
+    const before = entries.map(({ input }) => input);
+    for (const entry of entries) entry.input = { ...entry.input, kind: "request" };
+    if (!this.#recordUnread()) {
+      entries.forEach((entry, index) => (entry.input = before[index] ?? entry.input));
+      this.#recordUnread();
+      return;
+    }
+    if (entries.length > 0) this.#store.save();
+    for (const entry of entries) {
+      entry.acknowledger?.ack();
+      entry.acknowledger = undefined;
+    }
+  }
+
+  /** Requests that start together share one write, and one that ends at once needs none. */
+  adoptSoon(input: Input): void {
+    if (this.#toAdopt.push(input) > 1) return;
+    setTimeout(() => {
+      const queued = this.#toAdopt.splice(0).filter(({ key }) => this.#entries.has(key));
+      if (queued.length > 0) this.adopt(...queued);
+    }, ADOPTION_DELAY_MS);
   }
 
   /** Returns inputs to the broker, which delivers them again after `delayMs`. */
@@ -156,7 +181,9 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     const postsFor = ({ thread }: Input): Input[] => {
       // A turn has the thread of its first input.
       const posts = untried
-        .map((post) => (post.kind === "quiet-post" && thread !== undefined ? { ...post, thread } : post))
+        .map((post) =>
+          post.kind === "quiet-post" && thread !== undefined ? { ...post, thread: post.thread ?? thread } : post,
+        )
         .filter((post) => post.thread === thread);
       return fitting(posts.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
     };
@@ -176,10 +203,12 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
   /**
    * Saves unfinished requests and replies for the next runner. Role requests are left out because another holder may
    * get them, and workflow turns because the manager sends them again.
+   * Returns false if some do not fit.
    */
-  #recordUnread(): void {
+  #recordUnread(): boolean {
     const own = this.all().filter(({ kind }) => kind === "request" || kind === "reply");
-    this.#store.state.unread = fitting(own, MAX_SAVED_LENGTH);
+    this.#store.state.unread = fitting(own, this.#isResumable ? MAX_SAVED_LENGTH_IF_RESUMABLE : MAX_SAVED_LENGTH);
     this.#store.saveSoon();
+    return this.#store.state.unread.length === own.length;
   }
 }

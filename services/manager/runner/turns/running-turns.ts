@@ -1,5 +1,6 @@
 /** Keeps track of which conversations are busy, and of whether another turn can run beside the others. */
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
+import { isModelAgent } from "../context.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import { withoutReasoning } from "../answers/without-reasoning.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
@@ -21,6 +22,7 @@ export class RunningTurns {
   readonly #main: Driver;
   readonly #onChange: () => void;
   readonly #turns = new Map<Thread, Running>();
+  readonly #waiting = new Set<Turn>();
   /** Conversations that work between turns. A prompt would mix the answer of that work with its own. */
   readonly #inBackground = new Map<Thread, Driver>();
   /** Threads that wait to repeat a failed turn. They do not hold up the others. */
@@ -36,11 +38,22 @@ export class RunningTurns {
     this.#context = context;
     this.#main = main;
     this.#onChange = onChange;
-    this.#suspects = new Set(context.store.state.failures.flatMap(([key, count]) => (count > 0 ? key : [])));
+    // A model agent has hundreds of turns, and shares its process, so one crash says little about any of them.
+    const minFailures = isModelAgent(context) ? 2 : 1;
+    this.#suspects = new Set(context.store.state.failures.flatMap(([key, count]) => (count >= minFailures ? key : [])));
   }
 
   get isEmpty(): boolean {
     return this.#turns.size === 0;
+  }
+
+  /** Whether any turn holds a slot. One that waits for a peer or a person does not. */
+  get isBusy(): boolean {
+    return this.#busyCount() > 0;
+  }
+
+  #busyCount(): number {
+    return this.#turns.size - this.#waiting.size;
   }
 
   /** Whether there is work although no turn is running. */
@@ -53,7 +66,7 @@ export class RunningTurns {
   }
 
   hasRoom(): boolean {
-    return this.#turns.size < maxConcurrentTurns(this.#context);
+    return this.#busyCount() < maxConcurrentTurns(this.#context);
   }
 
   canTakeRoleRequest(): boolean {
@@ -69,10 +82,14 @@ export class RunningTurns {
     return waiting.length > 0 || takesRoleRequests(this.#context);
   }
 
+  isRunning({ key, thread }: Input): boolean {
+    return this.#turns.get(thread)?.turn.key === key;
+  }
+
   isConversationFree({ thread }: Input): boolean {
     if (this.#turns.has(thread) || this.#inBackground.has(thread) || this.#retrying.has(thread)) return false;
     const isSuspect = ({ key }: Pick<Input, "key">): boolean => this.#suspects.has(key);
-    if (!this.all().some(isSuspect)) return true;
+    if (this.#suspects.size === 0 || !this.all().some((turn) => isSuspect(turn) && !turn.isWaiting)) return true;
     return !this.#context.queue.all().some((input) => input.thread === thread && isSuspect(input));
   }
 
@@ -101,7 +118,11 @@ export class RunningTurns {
     const { driver, release } = own ?? { driver: this.#main, release: () => undefined };
     const { transcript } = this.#context;
     const context = { ...this.#context, transcript: transcript.ofThread(thread) };
-    const turn = new Turn(context, driver, inputs);
+    const turn: Turn = new Turn(context, driver, inputs, () => {
+      if (turn.isWaiting && this.#turns.get(thread)?.turn === turn) this.#waiting.add(turn);
+      else this.#waiting.delete(turn);
+      this.#onChange();
+    });
     const endTagging = transcript.beginTurn(thread, () => turn.tags);
     const followUp = (text: string) => void reply(context, turn, (to) => sendAutomatic(context.session, to, text));
     if (inputs.some((input) => input.request || !traitsOf(input).isFromInbox)) this.#followUps.set(driver, followUp);
@@ -143,6 +164,7 @@ export class RunningTurns {
     } else this.#cancelled.delete(thread);
     this.#turns.get(thread)?.release();
     this.#turns.delete(thread);
+    this.#waiting.delete(turn);
     if (!isToBeRepeated) return;
     this.#retrying.add(thread);
     setTimeout(() => {

@@ -69,7 +69,7 @@ export class Scheduler {
 
   /** What is holding the agent up, for its presence. */
   get condition(): ConditionCode | undefined {
-    return this.running.isEmpty ? this.#delays.current?.code : undefined;
+    return this.running.isBusy ? undefined : this.#delays.current?.code;
   }
 
   /** Without a reason, it ends the pause. */
@@ -108,7 +108,7 @@ export class Scheduler {
   answerOffer(id: string, isApproved: boolean): boolean {
     if (!this.#delays.usage.answerOffer(id, isApproved)) return false;
     // A retry may be running, and its result then decides.
-    if (isApproved && this.running.isEmpty) this.#context.status.set({ needsFallback: true });
+    if (isApproved && !this.running.isBusy) this.#context.status.set({ needsFallback: true });
     return true;
   }
 
@@ -164,7 +164,7 @@ export class Scheduler {
   #advance(): void {
     const { queue, status, stopping } = this.#context;
     if (this.#stopExpected !== undefined || stopping.aborted) return;
-    if (!this.running.isEmpty) return this.#startMore();
+    if (this.running.isBusy) return this.#startMore();
     const hold = reportHeldInputs(this.#context);
     clearTimeout(this.#timer);
     this.#delays.usage.report();
@@ -181,7 +181,7 @@ export class Scheduler {
     if (wakeAt !== Infinity)
       this.#timer = setTimeout(() => this.#advance(), Math.min(CLOCK_CHECK_MS, Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
-    if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
+    if (isPaused) queue.release(this.#unstartedRoleRequests());
     const isIdle = delay === undefined && !this.running.hasUnfinishedWork && this.#postponed.isEmpty;
     // An agent that only holds an exchange shows as paused, so that a person looks at it, but still takes other work.
     if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
@@ -197,6 +197,8 @@ export class Scheduler {
       this.#delays.current === undefined &&
       this.running.hasRoom();
     clearTimeout(this.#timer);
+    // A turn may have ended its wait.
+    if (this.#context.status.get().state === "idle") this.#context.status.set({ state: "working" });
     while (mayStart()) {
       const next = this.#nextTurn();
       if (next === undefined) break;
@@ -207,6 +209,10 @@ export class Scheduler {
       this.#start(next.inputs, (turn) => turn.run());
     }
     this.#updateRole(mayStart());
+  }
+
+  #unstartedRoleRequests(): Input[] {
+    return this.#context.queue.all().filter((input) => input.kind === "role-request" && !this.running.isRunning(input));
   }
 
   readonly #isHeld = (input: Input): boolean => this.#context.exchanges.holdOf(input) !== undefined;
@@ -243,7 +249,7 @@ export class Scheduler {
   /** The broker offers the failed requests first, so they go back until the search is over. */
   #searchRoleQueue(remainingMs: number): void {
     const { queue, status } = this.#context;
-    const failed = queue.all().filter(({ kind }) => kind === "role-request");
+    const failed = this.#unstartedRoleRequests();
     // In a long search, the role's other holders must still be able to take them.
     queue.release(failed, Math.min(remainingMs, ROLE_SEARCH_MS));
     this.#timer = setTimeout(() => this.#advance(), Math.min(remainingMs, CLOCK_CHECK_MS));

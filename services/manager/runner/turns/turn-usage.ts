@@ -24,7 +24,7 @@ export function startCounting(
     if (!isOutage || (tokens ?? cost) !== undefined) {
       const count = isCounted(launch.persona, work.purpose) ? countTurn : countTokens;
       count(store.state, tokens ?? 0, Date.now());
-      work.count?.({ tokens, cost });
+      work.count?.(result.total ?? { tokens, cost }, result.total !== undefined);
     }
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
       status.warn("cost", "its cost leaves out turns for which its present program reported none");

@@ -4,6 +4,8 @@
  *
  * Invariant: the inputs' failure counts are set before the prompt and cleared on success, so that a crash counts as a failure.
  */
+import { isModelAgent } from "../context.ts";
+import { accessTo } from "./turn-access.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -53,8 +55,11 @@ export class Turn {
   /** Set once the program has been told to end a turn in which it only waits for peers. */
   #isReleased = false;
   #timer: NodeJS.Timeout | undefined;
+  #waits = 0;
+  readonly #onWaitChange: () => void;
 
-  constructor(context: TurnContext, driver: Driver, inputs: readonly Input[]) {
+  /** `onWaitChange` is called when `isWaiting` has changed. */
+  constructor(context: TurnContext, driver: Driver, inputs: readonly Input[], onWaitChange: () => void) {
     const [first] = inputs;
     if (first === undefined) throw new TypeError("a turn needs an input");
     this.inputs = inputs;
@@ -65,6 +70,7 @@ export class Turn {
     this.#workTags = [...tagsOfRequest(this.work.request), ...(parent === undefined ? [] : [tagOf(parent.from)])];
     this.#context = context;
     this.#driver = driver;
+    this.#onWaitChange = onWaitChange;
     this.#earlierFailures = context.queue.failures(first);
     this.steering = createSteering(context, driver, first, () => this.isOpen);
   }
@@ -123,7 +129,7 @@ export class Turn {
     const blameSuspects = queue.suspects.beginTurn();
     const isBlamed = queue.suspects.isBlamed(this.key);
     const result = await this.#prompt();
-    if (result.ended === "normally" && result.isNewConversation !== undefined) {
+    if (result.ended === "normally" && result.isNewConversation !== undefined && !isModelAgent(this.#context)) {
       const conversationId = noteConversation(store, this.thread, result.isNewConversation);
       this.work.noteConversation?.(conversationId);
     }
@@ -195,7 +201,7 @@ export class Turn {
     this.#phase = "prompting";
     const { listener, awaited } = this.work;
     const result = this.#driver
-      .prompt(text, plainMessageOf(this), listener && streams.filter(listener))
+      .prompt(text, plainMessageOf(this), listener && streams.filter(listener), accessTo(this))
       .then((end) =>
         end.ended === "normally" ? { ...end, text: withoutReasoning(end.text, awaited?.schema !== undefined) } : end,
       );
@@ -237,6 +243,27 @@ export class Turn {
       () => void this.#abandon(),
       this.#context.launch.persona.turnTimeout ?? DEFAULT_TIMEOUT_MS,
     );
+  }
+
+  /** Whether it only waits for a peer or a person. */
+  get isWaiting(): boolean {
+    return this.#waits > 0;
+  }
+
+  async wait<T>(promise: Promise<T>): Promise<T> {
+    this.noteProgress();
+    if ((this.#waits += 1) === 1) this.#onWaitChange();
+    try {
+      return await promise;
+    } finally {
+      if ((this.#waits -= 1) === 0) this.#onWaitChange();
+    }
+  }
+
+  /** Only a crash from now on counts against its input. */
+  noteProgress(): void {
+    const { queue } = this.#context;
+    for (const input of this.inputs) if ((queue.failures(input) ?? 0) > 1) queue.setFailures(input, 1);
   }
 
   get isInterrupted(): boolean {

@@ -54,7 +54,8 @@ export class UsageLimitWait {
   /** Call it after a turn. Returns whether that has found the quota's end. */
   record(error: TurnError | undefined, startedAt: number): boolean {
     this.#rateLimits = error?.outage === "rate_limit" || error?.outage === "billing" ? this.#rateLimits + 1 : 0;
-    const isReached = error !== undefined && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS);
+    const isReached =
+      error !== undefined && (isQuotaEnd(error) || error.resetsAt !== undefined || this.#rateLimits >= MAX_RATE_LIMITS);
     if (isReached) this.limit = { message: error.message, resetsAt: error.resetsAt, seenAt: Date.now() };
     // A limit that another agent has reported during the turn still applies.
     else if ((this.limit?.seenAt ?? Infinity) <= startedAt) this.end();

@@ -12,6 +12,7 @@ import { stallMessage } from "./failure-policy.ts";
 type WatchedTurn = {
   readonly inputs: readonly Input[];
   readonly thread: string | undefined;
+  readonly isWaiting: boolean;
   readonly cancel: (why: "timed-out" | "stalled") => void;
 };
 
@@ -31,7 +32,7 @@ export function watchTurn(
   const awaitsPerson = (): boolean =>
     turn.thread === undefined ? status.get().state === "waiting" : permissions.isWaiting(turn.thread);
   // That time does not count.
-  const isWaiting = (): boolean => awaitsPerson() || !isPrompting();
+  const isWaiting = (): boolean => turn.isWaiting || awaitsPerson() || !isPrompting();
   const { stallTimeout = DEFAULT_STALL_MS, turnTimeout = DEFAULT_TIMEOUT_MS } = launch.persona;
 
   let remainingMs = turnTimeout;

@@ -84,5 +84,6 @@ function classify(
   if (request !== undefined) return { kind: "request", heading, request };
   return isAddressed(item, session.me.name)
     ? { kind: "reply", heading: Heading.Reply }
-    : { kind: "post", heading: Heading.Posts };
+    : // A model agent cannot post by itself, so it reads such posts only when it is mentioned.
+      { kind: launch.persona.agent === "model" ? "quiet-post" : "post", heading: Heading.Posts };
 }

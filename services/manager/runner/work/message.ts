@@ -1,4 +1,5 @@
 /** A plain message, a post or a reply. Nothing records its result. The other kinds of work build on it. */
+import { isModelAgent } from "../context.ts";
 import { retry } from "../../../../shared/core/async/retry.ts";
 import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { AttachedFile } from "../control/protocol.ts";
@@ -44,7 +45,8 @@ export class MessageWork implements Work {
   }
 
   get needsPreparing(): boolean {
-    return this.input.files !== undefined;
+    // A model agent reads its files from the space.
+    return this.input.files !== undefined && !isModelAgent(this.context);
   }
 
   /** The files of a plain message may be stored elsewhere, so its turn goes ahead without them. */
@@ -74,12 +76,14 @@ async function sendFinalText(
   { session, preset }: TurnContext,
   { answer, hasAskedPeer }: ToolUse,
   request: Request,
-  { text, writtenAt = Infinity, stoppedEarly }: TurnEnd,
+  { text, writtenAt = Infinity, stoppedEarly, isShortened }: TurnEnd,
 ): Promise<void> {
   // A message that was sent with a tool may only have said that the work has started.
   const isNew = answer === undefined || (writtenAt > answer.at && text !== answer.content);
   const note = stoppedEarly === undefined ? "" : `[The agent stopped early: ${stoppedEarly}]`;
-  const body = `${isNew ? text : ""}\n${note}`.trim();
+  const shortened =
+    isShortened === true ? "\n[The agent did not read all of this conversation, which has grown too long.]" : "";
+  const body = `${isNew ? text : ""}\n${note}`.trim() + shortened;
   if (body !== "") return sendAutomatic(session, request, body);
   if (answer !== undefined || hasAskedPeer) return;
   const notice =

@@ -39,7 +39,7 @@ export type WorkflowTurns = {
   /** Checks the argument of `cotal_answer`. If it throws, and no other answer follows, that error is the result's note. */
   readonly readAnswer: (key: string, text: string, form: AnswerForm) => TurnOutcome;
   /** Adds what one prompt has used to the result. This and `settle` do nothing unless `key` names an open turn. */
-  readonly count: (key: string, usage: Usage) => void;
+  readonly count: (key: string, usage: Usage, isTotal?: boolean) => void;
   /** Lists a person's messages in the result, as read by the agent. */
   readonly markSteered: (key: string, ids: string[]) => void;
   readonly settle: (key: string, outcome: TurnOutcome) => void;
@@ -148,9 +148,10 @@ export function createWorkflowTurns(
         throw thrown;
       }
     },
-    count: (key, usage) => {
+    count: (key, usage, isTotal = false) => {
       if (!open.has(key)) return;
-      const total = totalUsage([...takeUsage(key), usage]);
+      const earlier = takeUsage(key);
+      const total = totalUsage(isTotal ? [usage] : [...earlier, usage]);
       pushBounded(store.state.used, [key, total], MAX_STORED_RESULTS);
       store.saveSoon();
     },

@@ -95,9 +95,10 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
 /** The part with which a reply states the result of a tracked request. */
 export function stateParts({ tracked }: Request, state: ReplyPart["state"]): ReplyPart[] {
   if (tracked === undefined) return [];
-  const { conversationLost, conversationId, usage } = tracked;
+  const { conversationLost, conversationShortened, conversationId, isResumable, usage } = tracked;
   const conversation = {
-    ...(conversationLost === true && { conversationLost }),
+    ...((conversationLost === true || isResumable === true) && { conversationLost: conversationLost === true }),
+    ...(conversationShortened === true && { conversationShortened }),
     ...(conversationId && { conversationId }),
   };
   return [{ kind: REPLY_PART, state, ...conversation, ...(usage && { usage }) }];

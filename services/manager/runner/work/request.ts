@@ -4,6 +4,7 @@ import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agent
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { encodeJson } from "../../../../shared/core/contract/json.ts";
+import { isModelAgent } from "../context.ts";
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import { callRequestCommand } from "../../../../shared/requests/client/link.ts";
 import type { OwnWork } from "../../../../shared/requests/client/work.ts";
@@ -111,7 +112,9 @@ export class TrackedRequestWork extends MessageWork {
   override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
     const { expiresAt, ownExpiresAt } = this.#tracked;
     const received = { ...receivedOf(this.#request), ...(firstDeliveries.delete(this.#tracked) && { deliveries: 1 }) };
-    this.#begun = await this.context.session.requests.begin({ ...received, expiresAt, ownExpiresAt });
+    const resumable = isModelAgent(this.context) && { isResumable: true };
+    Object.assign(this.#tracked, resumable);
+    this.#begun = await this.context.session.requests.begin({ ...received, ...resumable, expiresAt, ownExpiresAt });
     if (this.#begun.signal.aborted) {
       onUnneeded();
       return undefined;
@@ -119,6 +122,10 @@ export class TrackedRequestWork extends MessageWork {
     this.#begun.signal.addEventListener("abort", onUnneeded);
     // The runner has its own limits for a turn that hangs, so a running turn always counts as progress.
     this.#progress = setInterval(() => this.#begun?.write(""), PROGRESS_MS);
+    if (resumable) {
+      this.context.queue.adoptSoon(this.input);
+      return undefined;
+    }
     const problem = await this.download(signal, Infinity);
     if (problem !== undefined) return problem;
     await restoreFiles(this.context, this.input, signal);
@@ -130,16 +137,19 @@ export class TrackedRequestWork extends MessageWork {
     this.#tracked.conversationId = conversationId;
   }
 
-  count(reported: Usage): void {
+  count(reported: Usage, isTotal: boolean): void {
     const costWithoutModel = unreportedCost(this.context.command.preset);
     const usage = costWithoutModel === undefined ? reported : { tokens: 0, cost: costWithoutModel };
-    this.#tracked.usage = totalUsage(this.#tracked.usage === undefined ? [usage] : [this.#tracked.usage, usage]);
+    this.#tracked.usage = totalUsage(
+      isTotal || this.#tracked.usage === undefined ? [usage] : [this.#tracked.usage, usage],
+    );
   }
 
   override conclude(tools: ToolUse, end: TurnEnd, waits: boolean): Conclusion | "ask-again" {
     // These are the files of the peers' answers that the model has read in a tool's result.
     if (tools.files.length > 0) rememberFiles(this.context.store, this.input, tools.files);
     this.#tracked.conversationLost ??= this.#tracked.isFollowUp === true && end.isNewConversation === true;
+    this.#tracked.conversationShortened = end.isShortened;
     const result = waits ? ({ state: "working", text: textOf(tools, end) } as const) : this.#resultOf(tools, end);
     this.#continues = waits || result === "ask-again";
     if (result === "ask-again") return result;
@@ -210,7 +220,9 @@ export class TrackedRequestWork extends MessageWork {
 
   endTurn(): void {
     const { id: messageId, from: sender } = this.#request;
-    const usage = this.#isAnswered ? undefined : this.#tracked.usage;
+    // Whichever holder ends a resumable request reports the total of all.
+    const isReportedLater = this.#tracked.isResumable === true && this.whyUnneeded === undefined;
+    const usage = this.#isAnswered || isReportedLater ? undefined : this.#tracked.usage;
     // If this fails and no reply follows, the request's result says that its usage is unreported.
     if (usage !== undefined)
       callRequestCommand(this.context.session.call, { op: "check", sender, messageId, usage }).catch(() => undefined);

@@ -99,7 +99,8 @@ export type Work = {
   /** Adds a person's message to the running turn. Returns whether the agent program has queued it. */
   addMessage?(message: AddedMessage): Promise<boolean>;
   noteConversation?(conversationId: string): void;
-  count?(usage: Usage): void;
+  /** With `isTotal`, it replaces what earlier turns have counted. */
+  count?(usage: Usage, isTotal: boolean): void;
   /** `waits` is set if a later turn continues the work. After `ask-again`, the input gets another turn. */
   conclude(tools: ToolUse, end: TurnEnd, waits: boolean): Conclusion | "ask-again";
   /** Call when the requester has been told. */

@@ -1,5 +1,6 @@
 /** A workflow's `turn` or `ask`. Its run can cancel it at any time, and it is then no longer among the open turns. */
 import { isDeepStrictEqual } from "node:util";
+import { isModelAgent } from "../context.ts";
 import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { REQUEST_LIMITS } from "../../../../shared/requests/contract/requests.ts";
@@ -47,11 +48,12 @@ export class WorkflowTurnWork extends MessageWork {
   }
 
   get #isOnce(): boolean {
-    return this.context.workflows.get(this.key)?.once === true;
+    // A model agent's turn continues from its stored steps, and so repeats nothing.
+    return this.context.workflows.get(this.key)?.once === true && !isModelAgent(this.context);
   }
 
   override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
-    const problem = await super.prepare(signal, onUnneeded);
+    const problem = super.needsPreparing ? await super.prepare(signal, onUnneeded) : undefined;
     if (problem !== undefined || !this.#isOnce) return problem;
     return markPrompted(this.context.dir, this.key, this.input.key) ? undefined : NOT_REPEATED;
   }
@@ -111,8 +113,8 @@ export class WorkflowTurnWork extends MessageWork {
     return true;
   }
 
-  count(usage: Usage): void {
-    this.context.workflows.count(this.key, usage);
+  count(usage: Usage, isTotal: boolean): void {
+    this.context.workflows.count(this.key, usage, isTotal);
   }
 
   override conclude(tools: ToolUse, end: TurnEnd, waits: boolean): Conclusion {

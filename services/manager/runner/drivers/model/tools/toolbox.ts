@@ -1,0 +1,83 @@
+/** Lists a model agent's tools: its peers, those of its MCP servers and services, and the one for asking the sender. */
+import { peersOf } from "../../../../../../shared/agents/files/peers.ts";
+import { endpointCapabilities } from "../../../../../../shared/endpoints/contract/wire/capabilities.ts";
+import { shortDigest } from "../../../../../../shared/requests/contract/requests.ts";
+import { listCommands } from "./commands.ts";
+import { peerTool } from "./peers.ts";
+import { QUESTION_TOOL } from "./question.ts";
+import type { Tool, ToolHost } from "./tool.ts";
+
+export type Toolbox = {
+  /** Throws if a server has never listed its tools. Without them, the model would make up an answer. */
+  readonly list: (needs: { readonly hasFiles: boolean; readonly canAsk: boolean }) => Promise<Tool[]>;
+};
+
+/** An MCP server or a service. */
+type Source = { readonly name: string; readonly list: () => Promise<readonly Tool[]> };
+
+const RELIST_MS = 60_000;
+/** What OpenAI, Anthropic and Google all accept. */
+const TOOL_NAME = /^[A-Za-z_][\w-]{0,63}$/;
+
+export function openToolbox(host: ToolHost): Toolbox {
+  const { persona } = host.launch;
+  const endpoints = new Set(endpointCapabilities(persona.capabilities ?? []).map(({ endpoint }) => endpoint));
+  const sources = [
+    ...(host.command.servers ?? []).map(({ name, settings }): Source => {
+      let loading: Promise<Source["list"]> | undefined;
+      const load = async (): Promise<Source["list"]> => (await import("./mcp.ts")).mcpTools(host, name, settings);
+      return { name, list: async () => (await (loading ??= load()))() };
+    }),
+    ...Array.from(endpoints, (name): Source => ({ name, list: () => listCommands(host, name) })),
+  ].map((source) => remembering(host, source));
+
+  return {
+    list: async ({ hasFiles, canAsk }) => {
+      const peers = peersOf(persona).map((peer) => peerTool(peer, hasFiles));
+      const listed = await Promise.all(
+        sources.map(async ({ name, list }) => (await list()).map((tool) => ({ source: name, tool }))),
+      );
+      const names = [QUESTION_TOOL, ...peers, ...listed.flat().map(({ tool }) => tool)].map(({ name }) => name);
+      const isUsable = (name: string): boolean =>
+        TOOL_NAME.test(name) && names.indexOf(name) === names.lastIndexOf(name);
+      const others = listed
+        .flat()
+        .map(({ source, tool }) => (isUsable(tool.name) ? tool : { ...tool, name: longName(source, tool.name) }));
+      return [...peers, ...others, ...(canAsk && persona.questionTool !== false ? [QUESTION_TOOL] : [])];
+    },
+  };
+}
+
+/** Keeps a source's last list while it is down, so that only the calls of its own tools wait. Tools that are always denied are left out. */
+function remembering({ permissions, transcript }: ToolHost, { name, list }: Source): Source {
+  let known: readonly Tool[] | undefined;
+  let listing: Promise<readonly Tool[]> | undefined;
+  let listedAt = 0;
+  const refresh = async (): Promise<readonly Tool[]> => {
+    try {
+      known = (await list()).filter(({ guard }) => guard === undefined || !permissions.alwaysDenies(guard.call));
+    } catch (thrown) {
+      if (known === undefined) throw thrown;
+      transcript.add("runner", `Using the last known tools of ${name}, because ${(thrown as Error).message}`);
+    } finally {
+      listing = undefined;
+      listedAt = performance.now();
+    }
+    return known;
+  };
+  return {
+    name,
+    list: async () =>
+      known !== undefined && performance.now() - listedAt < RELIST_MS ? known : (listing ??= refresh()),
+  };
+}
+
+/** For a tool whose own name is taken, or is one that a provider would refuse. */
+function longName(source: string, tool: string): string {
+  const joined = `${source}__${tool}`;
+  if (TOOL_NAME.test(joined)) return joined;
+  return `${joined
+    .replace(/[^\w-]/g, "_")
+    .slice(-56)
+    .replace(/^[^A-Za-z_]/, "_")}_${shortDigest(joined).slice(0, 6)}`;
+}
