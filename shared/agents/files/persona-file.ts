@@ -8,7 +8,15 @@ import { badRequest } from "../../core/contract/errors.ts";
 import { ModelFields, PROVIDERS, REASONING_EFFORTS } from "./model-fields.ts";
 import { parseFrontMatter } from "./loose-front-matter.ts";
 import { A2aFields } from "./a2a-fields.ts";
-import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, type PresetName, hasThreads } from "./persona.ts";
+import {
+  COMMAND_PRESETS,
+  FIELD_NAMES,
+  MAX_PROGRAM_TURNS,
+  type Persona,
+  PersonaFields,
+  type PresetName,
+  hasThreads,
+} from "./persona.ts";
 import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";

@@ -6,8 +6,7 @@
  */
 import { isCode } from "../../../../../shared/core/broker/errors.ts";
 import { ErrorCode, isUnreachable } from "../../../../../shared/core/contract/errors.ts";
-import { encodeJson } from "../../../../../shared/core/contract/json.ts";
-import { withWellFormedText } from "../../../../../shared/messaging/contract/parts.ts";
+import { encodeJson, wellFormedJson } from "../../../../../shared/core/contract/json.ts";
 import type { DeliveryCommand } from "../../../../../shared/endpoints/client/builtin-digests.ts";
 import { retryTransient } from "../../../../../shared/endpoints/client/transient.ts";
 import { EndpointName } from "../../../../../shared/endpoints/contract/wire/names.ts";
@@ -80,7 +79,8 @@ export async function openConversation(access: Access, ref: RoundRef): Promise<C
     position,
     steps,
     add: (...added) => {
-      unstored.push(...withWellFormedText(added));
+      // The space refuses half a character, which a model or a tool can write.
+      unstored.push(...(JSON.parse(wellFormedJson(added)) as Step[]));
       return (writing = writing.then(flush));
     },
   };
