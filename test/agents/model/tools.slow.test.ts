@@ -1,0 +1,228 @@
+/** A model agent's tools: real MCP servers, its peers and its sender. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { readIfThere } from "../../../shared/core/files.ts";
+import { OWNER } from "../../support/agents/runners.ts";
+import { PNG, startItTools } from "../../support/models/it-tools.ts";
+import type { Script } from "../../support/models/stand-in.ts";
+import { take } from "../../support/spaces/sessions.ts";
+import { POLL, failedWith, modelAgents, never } from "./agents.ts";
+
+const start = modelAgents();
+
+/** Reads `TOOL USER` as a call, and answers with its result. */
+const obeying: Script = ({ question, results }) => {
+  const [tool, user] = question.split(" ");
+  return results.length > 0 ? results.join("; ") : user === undefined ? "hello" : { calls: [[tool, { user }]] };
+};
+
+async function withTools(persona = {}, script = obeying) {
+  const tools = await startItTools();
+  onTestFinished(tools.stop);
+  const mcpServers = { it: { url: tools.url, headers: { Authorization: "Bearer ${IT_TOKEN}" } } };
+  return { tools, ...(await start(script, { mcpServers, permissions: "allow", ...persona })) };
+}
+
+test("calls an MCP server over HTTP, with its headers, and shows the model errors, images and what it cuts", async () => {
+  const { tools, model, ask } = await withTools();
+  expect((await ask("reset_password ann")).text).toBe("reset for ann");
+  expect(model.calls[0].tools).toEqual(["list_devices", "reset_password", "export_log", "screenshot", "ask_user"]);
+  expect([...tools.authorizations]).toEqual(["Bearer a-token-for-the-tools"]);
+  expect((await ask("reset_password nobody")).text).toBe("no such user");
+
+  model.script = (call) => (call.results.length > 0 || call.messages.length > 1 ? "read" : obeying(call));
+  await ask("export_log 300000");
+  expect(model.calls.at(-1).results[0]).toMatch(/^é{100000}\n\[The result has 300000 characters/);
+  await ask("screenshot ann");
+  expect(model.calls.at(-1).messages.at(-1).files).toEqual(["image/png"]);
+});
+
+test("starts an MCP server's program, and starts it again after a crash whose outcome is unknown", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "cotal-tools-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "calls");
+  const args = [join(import.meta.dirname, "../../support/models/it-tools.ts")];
+  const { ask } = await start(obeying, {
+    permissions: "allow",
+    mcpServers: { it: { command: process.execPath, args, env: { CALLS_FILE: file } } },
+  });
+  expect((await ask("reset_password crash")).text).toMatch(/outcome of this call is unknown/);
+  expect((await ask("reset_password ann")).text).toBe("reset for ann");
+  expect(readIfThere(file)).toBe("reset_password crash\nreset_password ann\n");
+});
+
+test("a program that cannot serve fails the request, and a server that is down makes it wait", async () => {
+  const broken = await start(obeying, {
+    mcpServers: { it: { command: process.execPath, args: ["-e", "process.exit(3)"] } },
+  });
+  expect(await broken.ask("hello")).toMatchObject(failedWith(/MCP server it cannot be used/));
+
+  const { tools, send, agent, ask } = await withTools();
+  tools.stop();
+  const first = await send("reset_password ann");
+  await expect.poll(agent.log, POLL).toMatch(/MCP server it cannot be used.*ECONNREFUSED/);
+  await tools.startAgain();
+  expect((await first.result()).text).toBe("reset for ann");
+
+  tools.stop();
+  const second = await send("reset_password bob");
+  await expect.poll(agent.log, POLL).toContain('reset_password {"user":"bob"}');
+  expect((await ask("hello")).text).toBe("hello");
+  await tools.startAgain();
+  expect((await second.result()).text).toBe("reset for bob");
+  expect(tools.calls.map(({ user }) => user)).toEqual(["ann", "bob"]);
+});
+
+test("by default each call waits for an approval, for days and without a slot, and invalid arguments need none", async () => {
+  const { tools, send, ask, agent, model } = await withTools({ permissions: "ask", maxConcurrentTurns: 1 });
+  const [allowed, denied] = [await send("reset_password ann"), await send("list_devices bob")];
+  await expect.poll(() => agent.runner.status().permissions.length, POLL).toBe(2);
+  expect((await ask("hello")).text).toBe("hello");
+  expect(tools.calls).toEqual([]);
+
+  const [first, second] = agent.runner.status().permissions;
+  expect(first).toMatchObject({
+    title: 'Call the tool "reset_password" of the MCP server "it"',
+    forRequest: allowed.id,
+  });
+  expect(first.detail).toContain('{"user":"ann"}');
+  expect(first.expiresAt).toBeGreaterThan(Date.now() + 6 * 86_400_000);
+  await agent.runner.call("decide", { id: first.id, allow: true });
+  await agent.runner.call("decide", { id: second.id, allow: false, note: "not today" });
+  expect((await allowed.result()).text).toBe("reset for ann");
+  expect((await denied.result()).text).toBe("The call was denied: not today");
+  expect(tools.calls).toMatchObject([{ user: "ann" }]);
+
+  model.script = ({ results }) =>
+    results.join("|") || {
+      calls: [
+        ["reset_password", { name: 1 }],
+        ["reset_password", "{oops"],
+      ],
+    };
+  expect((await ask("go")).text).toMatch(/invalid.*user.*\|.*must be a JSON object/);
+});
+
+test("a cancelled request withdraws its approval, and rules allow, hold and hide tools", async () => {
+  const permissionRules = [
+    { decision: "allow", server: "it", tool: "list_devices" },
+    { decision: "ask", server: "it", tool: "reset_password" },
+  ];
+  const { tools, send, ask, agent, model } = await withTools({ permissions: "deny", permissionRules });
+  expect((await ask("list_devices ann")).text).toBe("ann has a laptop");
+  expect(model.calls[0].tools).toEqual(["list_devices", "reset_password", "ask_user"]);
+  expect((await ask("screenshot ann")).text).toMatch(/no such tool/);
+  const held = await send("reset_password ann");
+  await expect.poll(() => agent.runner.status().permissions.length, POLL).toBe(1);
+  await held.cancel();
+  await expect.poll(() => agent.runner.status(), POLL).toMatchObject({ permissions: [], state: "idle" });
+  expect(tools.calls).toMatchObject([{ tool: "list_devices" }]);
+  await expect.poll(async () => (await held.status()).usage?.tokens, POLL).toBe(110);
+});
+
+test("an endless loop of tools fails with its cause", async () => {
+  const { tools, ask } = await withTools({ maxModelCalls: 4 }, () => ({ calls: [["list_devices", { user: "ann" }]] }));
+  expect(await ask("go")).toMatchObject({ ...failedWith(/after 4 calls.*maxModelCalls/), usage: { tokens: 440 } });
+  expect(tools.calls).toHaveLength(3);
+});
+
+test("a peer's question reaches the sender, and the answer continues both conversations", async () => {
+  const peer = await start(({ messages, question }) =>
+    messages.length === 1
+      ? { calls: [["ask_user", { question: "Which order?" }]] }
+      : `${messages[0].text} ${question}: shipped`,
+  );
+  const { ask } = await start(
+    ({ question, results: [result] }) => {
+      if (result === undefined) return { calls: [[`ask_${peer.role}`, { question }]] };
+      return result.includes("needs an answer") ? { calls: [["ask_user", { question: "Which order?" }]] } : result;
+    },
+    { peers: { [peer.role]: "" } },
+  );
+  const asked = await ask("Status of");
+  expect(asked).toMatchObject({ state: "needs-input", text: "Which order?" });
+  expect(await ask("17", { thread: asked.thread })).toMatchObject({
+    text: "Status of 17: shipped",
+    conversationLost: false,
+  });
+});
+
+test("passes a file on to a peer, and only one of its conversation", async () => {
+  const peer = await start(({ messages }) => `got ${messages[0].files}`);
+  const tool = `ask_${peer.role}`;
+  const { ask } = await start(
+    ({ results }) =>
+      results.join("|") || { calls: ["a.png", "/etc/passwd"].map((name) => [tool, { question: "?", files: [name] }]) },
+    { peers: { [peer.role]: "" } },
+  );
+  expect((await ask("look", { files: [{ name: "a.png", content: PNG }] })).text).toMatch(
+    /^got image\/png\|There is no file/,
+  );
+});
+
+test("waits for a peer without a slot, and cancelling the request stops the peer's model", async () => {
+  const peer = await start(never);
+  const { send, ask } = await start(
+    ({ question }) => (question === "hello" ? "hello" : { calls: [[`ask_${peer.role}`, { question }]] }),
+    { peers: { [peer.role]: "" }, maxConcurrentTurns: 1 },
+  );
+  const waiting = await send("slow");
+  await expect.poll(() => peer.model.calls.length, POLL).toBe(1);
+  expect((await ask("hello")).text).toBe("hello");
+  await waiting.cancel();
+  await expect.poll(() => peer.model.calls[0].signal.aborted, POLL).toBe(true);
+});
+
+test("answers messages and a workflow's turns, each sender in its own conversation, and asks peers for them", async () => {
+  const peer = await start(() => "from the peer");
+  const { ann, agent, model } = await start(
+    ({ question, results, messages }) => {
+      if (question === "peer") return results[0] ?? { calls: [[`ask_${peer.role}`, { question }]] };
+      if (question === "unsure") return { calls: [["ask_user", { question: "Which?" }]] };
+      return question.startsWith("json") ? '{"n": 1}' : `${messages.length}: ${question}`;
+    },
+    { peers: { [peer.role]: "" } },
+  );
+  for (const [text, answer] of [
+    ["a", "1: a"],
+    ["b", "3: b"],
+    ["peer", "from the peer"],
+  ]) {
+    await ann.dm(agent.id, text);
+    expect(await take(ann, 1)).toMatchObject([{ text: answer }]);
+  }
+  const turn = (prompt: string, more = {}) =>
+    agent.runner.call("turn", { id: prompt, from: `${OWNER}.run`, prompt, ...more });
+  expect(await turn("c")).toMatchObject({ status: "done", note: "1: c", usage: { tokens: 110 } });
+  expect(await turn("peer")).toMatchObject({ status: "done", note: "from the peer", usage: { tokens: 220 } });
+  expect(await turn("unsure")).toMatchObject({ status: "blocked", questions: [{ text: "Which?" }] });
+  expect(await turn("json", { schema: { n: "number" } })).toMatchObject({ status: "answered", value: { n: 1 } });
+  expect(model.calls).toHaveLength(9);
+});
+
+test("reads a channel's posts only when it is mentioned there, and never those of another channel", async () => {
+  const channels = ["open", "private"];
+  const { ann, agent, model } = await start(() => "noted", { subscribe: channels, allowPublish: channels });
+  await ann.send("private", "SECRET");
+  await ann.send("open", "The build is red.");
+  await ann.send("open", "Why?", { mentions: [agent.persona.name] });
+  await expect.poll(() => model.calls.length, POLL).toBe(1);
+  expect(model.calls[0].question).toMatch(/The build is red[^]*Why\?/);
+  expect(model.calls[0].question).not.toContain("SECRET");
+  await ann.send("private", "And here?", { mentions: [agent.persona.name] });
+  await expect.poll(() => model.calls[1]?.question, POLL).toContain("SECRET");
+});
+
+test("one agent serves 500 conversations at once by default", async () => {
+  const all = Promise.withResolvers<void>();
+  const { ask, model } = await start(async ({ question }) => {
+    if (model.calls.length === 500) all.resolve();
+    await all.promise;
+    return `re ${question}`;
+  });
+  const texts = Array.from({ length: 500 }, (_, index) => `ticket ${index}`);
+  const results = await Promise.all(texts.map((text) => ask(text)));
+  expect(results.map(({ text }) => text)).toEqual(texts.map((text) => `re ${text}`));
+}, 180_000);
