@@ -47,6 +47,7 @@ export function deliveryHandlers({
   const handlers: DeliveryHandlers = {
     ...anycast.handlers,
     request: (args, { caller }) => requests.handle(args, caller),
+    conversation: (args, { caller }) => requests.handleConversation(args, caller),
     "requests-waiting": ({ minAgeMs }) => requests.findWaiting(minAgeMs),
     "evict-principals": async ({ principals }) => ({ principals: await checker.evict(principals) }),
     "principal-liveness": async ({ principals }) => ({ principals: await checker.liveness(principals) }),

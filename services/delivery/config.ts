@@ -51,6 +51,13 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     doc: "Seconds for which a file is stored after its upload, or after the last request of its thread; by default 30 days. An unread message keeps its files longer. A change also applies to existing files.",
     example: "604800",
   }),
+  conversationSpaceMib: setting({
+    env: "COTAL_DELIVERY_CONVERSATION_SPACE_MIB",
+    schema: wholeNumber(1, 100_000_000),
+    default: 4096,
+    doc: "Total size of a space's stored conversations, in MiB, at which model agents can start no new work. Each request, message or turn counts as 8 KiB more than it has, for the broker's memory.",
+    example: "20480",
+  }),
   requestStuckSeconds: setting({
     env: "COTAL_DELIVERY_REQUEST_STUCK_SECONDS",
     schema: wholeNumber(1, 7 * 86_400),

@@ -14,6 +14,7 @@ import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
+import { CONVERSATION_LIMITS } from "../../shared/requests/contract/conversations.ts";
 import { REQUEST_LIMITS } from "../../shared/requests/contract/requests.ts";
 import { REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
 
@@ -34,6 +35,7 @@ const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 function maxRequestBytes(command: string): number {
   if (DAEMON_ONLY.has(command) || ERASURES.has(command) || command === "publication-set") return Infinity;
   if (command === "request") return MAX_MEMBER_REQUEST_BYTES + REQUEST_LIMITS.contentBytes;
+  if (command === "conversation") return MAX_MEMBER_REQUEST_BYTES + CONVERSATION_LIMITS.entryBytes;
   return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
 }
 
@@ -46,6 +48,7 @@ const LANES = [
   ["reads", READS],
   ["pages", commandSet("durable-page")],
   ["requests", commandSet("request")],
+  ["conversations", commandSet("conversation")],
   // The operator must get through while callers fill the lane of requests.
   ["request-admin", REQUEST_ADMIN],
   // An erasure holds its slot for minutes.

@@ -10,8 +10,9 @@ const MIB = 2 ** 20;
 
 void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds, fileMaxMib, fileQuotaMib, fileSpaceMib, fileRetentionSeconds } = context.values;
-  const { publishedFile, requestStuckSeconds, requestSlowSeconds } = context.values;
+  const { publishedFile, requestStuckSeconds, requestSlowSeconds, conversationSpaceMib } = context.values;
   const thresholds = { stuckMs: requestStuckSeconds * 1000, answers: requestSlowSeconds ?? [] };
+  const requests = { thresholds, maxConversationBytes: conversationSpaceMib * MIB };
   const telemetry = deliveryTelemetry(context);
   const fileMetrics = fileTelemetry(context.metrics);
   const limits = {
@@ -22,7 +23,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   };
   const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
   if (mode === "open")
-    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, thresholds);
+    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, requests);
   return (scope) =>
     openSpace(
       scope,
@@ -30,7 +31,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
       membershipSeconds * 1000,
       context.values,
       files(scope.space),
-      thresholds,
+      requests,
       publishedFile,
     );
 });

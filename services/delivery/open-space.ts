@@ -34,8 +34,7 @@ import type { PrincipalLimits } from "./monitor/types.ts";
 import { publicationHandlers } from "./publications/commands.ts";
 import { maintainNamesFile } from "./publications/names-file.ts";
 import { createCredentialReload } from "./reload.ts";
-import type { HealthThresholds } from "./requests/health/thresholds.ts";
-import { trackRequests } from "./requests/tracker.ts";
+import { type RequestSettings, trackRequests } from "./requests/tracker.ts";
 import type { SpaceTelemetry } from "./telemetry/telemetry.ts";
 
 export async function openSpace(
@@ -44,7 +43,7 @@ export async function openSpace(
   feedIntervalMs: number,
   limits: PrincipalLimits,
   files: FileOptions,
-  thresholds: HealthThresholds,
+  settings: RequestSettings,
   publishedFile?: string,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
@@ -129,7 +128,7 @@ export async function openSpace(
     me: me.principal,
     store: store.nc,
     isOpen: false,
-    thresholds,
+    ...settings,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
     openFront: async () =>

@@ -4,6 +4,7 @@
  */
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
+import { ConversationArgs } from "../../shared/requests/contract/conversations.ts";
 import { RequestArgs, WaitingRequestsArgs } from "../../shared/requests/contract/requests.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
 import { joinOpenSpace, summarise } from "../../shared/daemon/join.ts";
@@ -16,15 +17,14 @@ import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { openAcl } from "./mediator/read-list.ts";
 import type { RequestTelemetry } from "./requests/context.ts";
-import type { HealthThresholds } from "./requests/health/thresholds.ts";
-import { trackRequests } from "./requests/tracker.ts";
+import { type RequestSettings, trackRequests } from "./requests/tracker.ts";
 import { waitForMigrations } from "../../shared/daemon/migrations/space-version.ts";
 
 export async function openUnauthenticatedSpace(
   scope: SpaceScope,
   files: FileOptions,
   telemetry: RequestTelemetry,
-  thresholds: HealthThresholds,
+  settings: RequestSettings,
 ): Promise<OpenedSpace> {
   const { space } = scope;
   const instance = await joinOpenSpace(scope);
@@ -38,7 +38,7 @@ export async function openUnauthenticatedSpace(
     store: nc,
     isOpen: true,
     telemetry,
-    thresholds,
+    ...settings,
     openFront: async () => nc,
   });
   const commands = [...DELIVERY_CLUSTER.commands, ...PUBLICATIONS_CLUSTER.commands];
@@ -46,6 +46,7 @@ export async function openUnauthenticatedSpace(
   await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     request: (args, { caller }) => requests.handle(RequestArgs.parse(args), caller),
+    conversation: (args, { caller }) => requests.handleConversation(ConversationArgs.parse(args), caller),
     "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
     ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),

@@ -24,12 +24,14 @@ export type Sweeper = {
   readonly onFault: (error: unknown) => void;
 };
 
+export const sweepIntervalMs = (retentionMs: number): number => Math.min(retentionMs / 10, LONGEST_INTERVAL_MS);
+
 /** Sweeps ten times per retention period, at least hourly, and soon after the period changes or a sweep fails. */
 export async function sweepUntilStopped(sweeper: Sweeper, stopping: AbortSignal): Promise<void> {
   let last = { retentionMs: 0, at: 0 };
   await repeat({ delay: () => alignedDelay(POLL_MS), signal: stopping, onError: sweeper.onFault }, async () => {
     const retentionMs = ((await sweeper.retentionSeconds()) ?? 0) * 1000;
-    const isDue = performance.now() - last.at >= Math.min(retentionMs / 10, LONGEST_INTERVAL_MS);
+    const isDue = performance.now() - last.at >= sweepIntervalMs(retentionMs);
     if (!isDue && retentionMs === last.retentionMs) return;
     if (retentionMs > 0) await sweeper.sweep(retentionMs);
     last = { retentionMs, at: performance.now() };
@@ -41,6 +43,11 @@ const QUOTA_DETAIL = "ai.cotal.quota";
 /** Unlike other `resource-exhausted` errors, this one does not pass by itself, so callers should not retry. */
 export const isOverQuota = (error: unknown): boolean =>
   error instanceof CotalError && error.details.some(({ kind }) => kind === QUOTA_DETAIL);
+
+export function quotaReached(message: string, next: string, limit: number): CotalError {
+  const details = [{ kind: QUOTA_DETAIL, limit }];
+  return new CotalError(ErrorCode.ResourceExhausted, message, { outcome: Outcome.NotExecuted, next, details });
+}
 
 export type QuotaRule = {
   /** What is counted, in the plural. */
@@ -73,8 +80,7 @@ export function createQuota({ of, next, count }: QuotaRule): Quota {
       }
       if (tally.used >= limit) {
         const message = `the owner ${owner} has reached its quota of ${of}: it has ${tally.used}, and may have ${limit}`;
-        const details = [{ kind: QUOTA_DETAIL, limit }];
-        throw new CotalError(ErrorCode.ResourceExhausted, message, { outcome: Outcome.NotExecuted, next, details });
+        throw quotaReached(message, next, limit);
       }
       tally.used += 1;
       const entry = { owner, created: create() };

@@ -51,11 +51,11 @@ const inbox = (scope: HolderScope): Row =>
   sub(store, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
 
 export function backupReaderRows(scope: HolderScope): Row[] {
-  const { chat, dm, task, dlv, files, bucket } = spaceNames(scope.space);
+  const { chat, dm, task, dlv, conv, files, bucket } = spaceNames(scope.space);
   const messageStreams = [chat, dm, task, dlv];
   return [
     inbox(scope),
-    ...[...messageStreams, files, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))].flatMap((stream) => [
+    ...[...messageStreams, conv, files, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))].flatMap((stream) => [
       pub(store, jsApi.streamInfo(stream), "read stream state"),
       pub(store, jsApi.messageGet(stream), "read every message from the leader"),
     ]),
@@ -76,7 +76,12 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
   const messageStreams = [chat, dm, task, dlv];
   const files = fileSubjects(scope.space);
   const allStreams = [...Object.values(streams), ...Object.values(bucket).map(bucketStream)];
-  const readableStreams = [...messageStreams, streams.files, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))];
+  const readableStreams = [
+    ...messageStreams,
+    streams.conv,
+    streams.files,
+    ...READ_BUCKETS.map((key) => bucketStream(bucket[key])),
+  ];
   return [
     inbox(scope),
     pub(store, sys.ownConnections, "§8.1 check that no one else is connected"),
@@ -101,6 +106,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
       pub(store, subject, "restore serving data"),
     ),
     ...[files.allChunks, files.allRecords, files.allIndex].map((subject) => pub(store, subject, "restore files")),
+    pub(store, subjects.convAll, "restore conversations"),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
     ...runRestoreRows(scope.space),
     ...goalRestoreRows(scope.space),

@@ -18,6 +18,7 @@ export const RequestEnd = z.looseObject({
   replySeq: z.int().optional(),
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
+  conversationShortened: z.boolean().optional(),
   /** See `ReplyPart`. */
   conversationId: z.string().optional(),
 });

@@ -186,11 +186,11 @@ export function historyPurgerRows(scope: HolderScope): Row[] {
 /** Grants for removing messages that return after a crash, and for compacting the broker's files after an erasure. */
 export function storeCleanerRows(scope: HolderScope): Row[] {
   const { space } = scope;
-  const { bucket, chat, dm, dlv, task, files, epj, wfj } = spaceNames(space);
+  const { bucket, chat, dm, dlv, task, conv, files, epj, wfj } = spaceNames(space);
   const withText = streamsWithText(space);
   const streams = new Set([...Object.values(watchedStreams(space)), ...withText.map(({ stream }) => stream)]);
   const marked = [spaceSubjects(space).epfAll, ...[bucket.records, bucket.workflow, bucket.admission].map(kvAll)];
-  const filled = withText.filter(({ stream }) => [task, files, epj, wfj].includes(stream));
+  const filled = withText.filter(({ stream }) => [task, conv, files, epj, wfj].includes(stream));
   return [
     inbox(store, scope),
     ...[...streams].flatMap((stream) =>

@@ -11,6 +11,7 @@ import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/
 import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { TaskListings } from "./a2a-listing/listings.ts";
+import type { ConversationStore } from "./conversations/store.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
@@ -70,6 +71,7 @@ export type RequestContext = {
   readonly open: OpenRequests;
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
+  readonly conversations: ConversationStore;
   readonly roleKeepsText: (role: string) => Promise<boolean>;
   /** Returns undefined if the request has started, or only waits until an agent is free. */
   readonly waitingReason: (request: RequestRow) => Promise<string | undefined>;

@@ -33,6 +33,12 @@ export const isAnswered = ({ end }: RequestRow): boolean => end?.state === "answ
 
 export const isGivenUp = (request: RequestRow): boolean => request.end !== undefined && !isAnswered(request);
 
+/** The addresses of the agents that have seen the request. */
+export function agentsOf({ route, agent, receivedBy = [], usage = {} }: RequestRow): string[] {
+  const recipient = route !== undefined && "agent" in route ? route.agent : undefined;
+  return [...new Set([recipient, agent, ...receivedBy, ...Object.keys(usage)])].filter((each) => each !== undefined);
+}
+
 /** What decides whether a waiting request is due for its next step. */
 export type Waiting = Pick<
   RequestRow,

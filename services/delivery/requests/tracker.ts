@@ -6,6 +6,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
+import type { ConversationArgs, ConversationPage } from "../../../shared/requests/contract/conversations.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
@@ -14,6 +15,9 @@ import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { createTaskListings } from "./a2a-listing/listings.ts";
 import { handleRequest } from "./command.ts";
 import { type RequestContext, createRowMemory } from "./context.ts";
+import { handleConversation } from "./conversations/command.ts";
+import { expireConversations } from "./conversations/expiry.ts";
+import { ConversationStore } from "./conversations/store.ts";
 import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
 import { readLifecycles, withOwnLookups } from "./lifecycles.ts";
@@ -30,19 +34,20 @@ import { createWaitingReason } from "./waiting-reason.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
+  readonly handleConversation: (args: ConversationArgs, caller: Caller) => Promise<ConversationPage>;
   readonly findWaiting: FindWaiting;
   readonly operatorHandlers: HandlerTable;
   readonly roleLimits: RoleLimitsStore;
 };
 
-type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> & {
-  readonly openFront: () => Promise<NatsConnection>;
-  readonly thresholds: HealthThresholds;
-};
+export type RequestSettings = { readonly thresholds: HealthThresholds; readonly maxConversationBytes: number };
+
+type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> &
+  RequestSettings & { readonly openFront: () => Promise<NatsConnection> };
 
 export function trackRequests(
   scope: SpaceScope,
-  { openFront, thresholds, ...options }: TrackerOptions,
+  { openFront, thresholds, maxConversationBytes, ...options }: TrackerOptions,
 ): RequestTracker {
   const { space } = scope;
   let opening: Promise<NatsConnection> | undefined;
@@ -71,6 +76,7 @@ export function trackRequests(
     rows: createRowMemory(connectionChanges),
     changeInOrder: createKeyedQueue(),
     taskListings: createTaskListings(records, connectionChanges),
+    conversations: new ConversationStore({ nc: store, space, maxBytes: maxConversationBytes, connectionChanges }),
     open,
     waitingReason: createWaitingReason({ space, store, isOpen: options.isOpen }),
     roleKeepsText: roleLimits.keepsText,
@@ -83,12 +89,18 @@ export function trackRequests(
     }),
   };
   keepIndexing(context.lookup, cursorStore, telemetry.onError);
+  expireConversations(context, stopSignal(scope));
   const health = monitorHealth(context, cursorStore, thresholds);
   const sweep = sweepRequests(context, stopSignal(scope), health);
   // The sweep first reads the latest changes, which the health report needs too.
-  const findWaiting: FindWaiting = async (minAgeMs) => ({ ...(await sweep(minAgeMs)), health: await health.report() });
+  const findWaiting: FindWaiting = async (minAgeMs) => ({
+    ...(await sweep(minAgeMs)),
+    health: await health.report(),
+    conversations: await context.conversations.usage(),
+  });
   return {
     handle: (args, caller) => handleRequest(withOwnLookups(context), args, caller),
+    handleConversation: (args, caller) => handleConversation(context, args, caller),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
     roleLimits,

@@ -35,6 +35,7 @@ export function spaceNames(space: string) {
     epc: `EPC_${space}`,
     wfj: `WFJ_${space}`,
     srv: `SRV_${space}`, // Commands sent over HTTP, and their outcomes.
+    conv: `CONV_${space}`, // The conversations of model agents.
     files: objectStream(filesBucket(space)),
     bucket: {
       presence: `cotal_presence_${space}`,

@@ -164,6 +164,9 @@ export function spaceSubjects(space: string) {
     eptFire: `${prefix}.ept.*.*.*.*.fire`,
     wfjAll: `${prefix}.wfj.*`,
     srvAll: `${prefix}.srv.>`,
+    /** A round of a model agent's conversation. `../../requests/conversation-rows.ts` has the tokens. */
+    conv: (tokens: string) => `${prefix}.conv.${tokens}`,
+    convAll: `${prefix}.conv.>`,
     ep: `${prefix}.ep`,
   } as const;
 }

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { AnycastStatus } from "./anycast.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { ConversationArgs, ConversationPage } from "../../requests/contract/conversations.ts";
 import {
   RequestCommandArgs,
   RequestCommandAnswer,
@@ -15,7 +16,7 @@ import * as statusShape from "./delivery-status-shapes.ts";
 export const DELIVERY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
-  revision: 7,
+  revision: 8,
   commands: [
     write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
       callers: ["provisioner", "auth-server"],
@@ -31,6 +32,7 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     read("anycast-status", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("request", RequestCommandArgs, RequestCommandAnswer, { callers: ["agent"], isRecent: true }),
+    write("conversation", ConversationArgs, ConversationPage, { callers: ["agent"], isRecent: true }),
     read("requests-waiting", WaitingRequestsArgs, WaitingRequests, { callers: ["operator"] }),
     // Confirms that the service records takes, and returns the epoch (creation time) of the role request stream.
     read("anycast-takes", shape.AnycastTakesArgs, shape.AnycastTakesAnswer, { callers: ["agent"] }),

@@ -28,6 +28,7 @@ export function deliveryRows(scope: ServeScope): Row[] {
     ...livenessRows(scope),
     ...roleRequestRows(scope),
     ...requestRows(scope),
+    ...conversationRows(scope),
     ...fanoutRows(scope),
     ...fileRows(scope),
     ...deliveryStatusRows(scope),
@@ -77,6 +78,16 @@ function requestRows({ space }: ServeScope): Row[] {
     pub(store, jsApi.messageDelete(spaceNames(space).dm), "erase the messages of requests"),
     pub(store, jsApi.directGet(bucketStream(records)), "find open requests"),
     pub(store, jsApi.messageGet(bucketStream(admission)), "find the caller for which a run sends a request"),
+  ];
+}
+
+function conversationRows({ space }: ServeScope): Row[] {
+  const { conv } = spaceNames(space);
+  return [
+    pub(store, spaceSubjects(space).convAll, "store the conversations of model agents"),
+    ...[jsApi.streamInfo(conv), jsApi.messageGet(conv)].map((subject) => pub(store, subject, "read conversations")),
+    pub(store, jsApi.streamPurge(conv), "remove old entries of conversations"),
+    pub(store, jsApi.messageDelete(conv), "erase entries of conversations"),
   ];
 }
 

@@ -32,6 +32,8 @@ export type ReceivedMessage = {
   /** The same for the later deadline that a child gets if its parent is answered first. */
   readonly ownExpiresAt?: number | undefined;
   readonly deliveries?: number;
+  /** Set it if you store your progress in the space, so that another holder of your role can continue the work. */
+  readonly isResumable?: boolean;
 };
 
 /** `end` also takes the stream sequence of the reply, from a caller that knows that it has sent no other. */

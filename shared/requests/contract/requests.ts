@@ -128,6 +128,8 @@ export const RequestArgs = z.union([
     replySeq: unlisted(z.int().min(1)),
     /** With `begin`: the recipient publishes its presence. */
     hasPresence: unlisted(z.boolean()),
+    /** With `begin`: the recipient stores its progress in the space, so that another holder can continue it. */
+    isResumable: unlisted(z.boolean()),
     /** With `check`: the recipient is still working on the request, and last made progress this long ago. */
     idleMs: unlisted(z.int().min(0)),
   }),
@@ -147,6 +149,7 @@ export const RequestReport = z.object({
   /** Why the service itself failed, cancelled or holds the request. */
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
+  conversationShortened: unlisted(z.boolean()),
   /** Set for the sender, once the request has ended. */
   usage: unlisted(RequestUsage),
   retriedAs: unlisted(RequestId),
@@ -190,6 +193,8 @@ export const ReplyPart = z.object({
   kind: z.literal(REPLY_PART),
   state: z.enum(["working", "answered", "needs-input", "failed"]),
   conversationLost: z.boolean().optional(),
+  /** Set if the conversation had outgrown the agent's model, which therefore saw only a part of it. */
+  conversationShortened: z.boolean().optional().catch(undefined),
   /** Names the conversation that has answered. If a thread's next reply has another, the conversation was lost. */
   conversationId: z.string().max(64).optional().catch(undefined),
   /** What the agent has used for the request, without the requests that it made. An invalid value counts as unreported. */
@@ -224,5 +229,7 @@ export const WaitingRequestsArgs = z.strictObject({ minAgeMs: z.int().nonnegativ
 export const WaitingRequests = z.looseObject({
   recipients: z.array(z.looseObject({ to: RequestTarget, count: z.int(), oldestAgeMs: z.number() })),
   health: unlisted(RequestHealth),
+  /** The size of the stored conversations, as their limit counts it. */
+  conversations: unlisted(z.object({ bytes: z.number(), maxBytes: z.number() })),
 });
 export type WaitingRequests = z.infer<typeof WaitingRequests>;

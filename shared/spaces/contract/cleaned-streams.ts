@@ -40,6 +40,7 @@ export function streamsWithText(space: string): readonly StreamWithText[] {
   return [
     entry(names.task, subjects.svcAll),
     entry(bucketStream(records), kvKey(records, ">")),
+    entry(names.conv, subjects.convAll),
     entry(names.files, objectChunks(filesBucket(space), ">")),
     entry(bucketStream(workflow), kvKey(workflow, ">"), true),
     entry(names.wfj, subjects.wfjAll, true),

@@ -34,6 +34,7 @@ test("the streams and buckets of a space carry its name", () => {
     epc: "EPC_main",
     wfj: "WFJ_main",
     srv: "SRV_main",
+    conv: "CONV_main",
     files: "OBJ_cotal_files_main",
   });
   expect(Object.values(bucket).toSorted()).toEqual(

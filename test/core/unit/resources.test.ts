@@ -67,6 +67,7 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
   ],
   ["WFJ_team", ["cotal.team.wfj.*"], { discard: "new", deny_delete: true }],
   ["SRV_team", ["cotal.team.srv.>"], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }],
+  ["CONV_team", ["cotal.team.conv.>"], { discard: "new" }],
   [
     "OBJ_cotal_files_team",
     ["C", "M", "I"].map((kind) => `$O.cotal_files_team.${kind}.>`),

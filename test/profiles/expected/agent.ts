@@ -69,6 +69,7 @@ export function agent(who: Who): Expected[] {
           "recipients",
           "own-dms",
           "file-write",
+          "conversation",
           "request",
           "goal",
           "goals",

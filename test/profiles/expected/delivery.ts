@@ -34,6 +34,7 @@ const COMMANDS = [
   "pending",
   "groups-show",
   "file-write",
+  "conversation",
   "request",
   "requests-waiting",
   "request-erase",
@@ -229,6 +230,8 @@ export function delivery(who: Who): Expected[] {
           `$KV.cotal_anycast_${s}.r.>`,
         ),
         ...pub(`cotal.${s}.inst.*.*.${dot(who)}`, `$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.INFO.DM_${s}`),
+        ...pub(`cotal.${s}.conv.>`),
+        ...pub(...["MSG.GET", "INFO", "PURGE", "MSG.DELETE"].map((verb) => `$JS.API.STREAM.${verb}.CONV_${s}`)),
         ...pub(...["C", "M", "I"].map((kind) => `$O.cotal_files_${s}.${kind}.>`)),
         ...pub(
           ...["STREAM.MSG.GET", "STREAM.INFO", "STREAM.PURGE", "STREAM.MSG.DELETE", "DIRECT.GET"].map(

@@ -7,6 +7,7 @@ const ROWS = ["channels", "members", "acl", "auth", "records"];
 const readOf = (s: string): string[] => [
   ...CONTENT.map((name) => `${name}_${s}`),
   `SRV_${s}`,
+  `CONV_${s}`,
   `OBJ_cotal_files_${s}`,
   ...ROWS.map((name) => `KV_cotal_${name}_${s}`),
 ];
@@ -55,7 +56,7 @@ export function spaceRestorer(who: Who): Expected[] {
         ...pub(...["dec", "goal", "wrk", "eff"].map((family) => `cotal.${s}.epf.*.${family}.>`)),
         ...pub(kv("records", "goal.*.*.*.*.*.status")),
         ...pub(...["C", "M", "I"].map((kind) => `$O.cotal_files_${s}.${kind}.>`)),
-        ...pub(`cotal.${s}.srv.>`, `$JS.API.STREAM.PURGE.SRV_${s}`),
+        ...pub(`cotal.${s}.conv.>`, `cotal.${s}.srv.>`, `$JS.API.STREAM.PURGE.SRV_${s}`),
         ...pub(
           ...allStreams(s).flatMap((stream) =>
             ["DELETE", "CREATE", "INFO"].map((verb) => `$JS.API.STREAM.${verb}.${stream}`),

@@ -65,6 +65,7 @@ export const STREAMS = [
   "EPC",
   "WFJ",
   "SRV",
+  "CONV",
   "OBJ_cotal_files",
 ];
 export const BUCKETS = [
@@ -258,7 +259,7 @@ export function untrustedMustNot(who: Who): Line[] {
     ),
     // Every rail of the journal, fact, timer and work subjects.
     ...pub(
-      ...["epj", "epf", "epe", "epr", "epw", "epc", "wfj", "srv", "dlv", "dlvpos", "ctl", "trace"].map(
+      ...["epj", "epf", "epe", "epr", "epw", "epc", "wfj", "srv", "conv", "dlv", "dlvpos", "ctl", "trace"].map(
         (rail) => `cotal.${s}.${rail}.x`,
       ),
     ),

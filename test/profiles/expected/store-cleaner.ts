@@ -4,9 +4,9 @@ import { type Expected, type Who, allStreams, dot, pub, sub } from "./kit.ts";
 export function storeCleaner(who: Who): Expected[] {
   const { space: s, elsewhere } = who;
   const buckets = ["records", "workflow", "admission"];
-  const deleted = ["CHAT", "DM", "DLV", "TASK", "EPJ", "KV_cotal_anycast", "OBJ_cotal_files"];
+  const deleted = ["CHAT", "CONV", "DM", "DLV", "TASK", "EPJ", "KV_cotal_anycast", "OBJ_cotal_files"];
   const read = [...deleted, "EPF", "WFJ", ...buckets.map((name) => `KV_cotal_${name}`)].map((name) => `${name}_${s}`);
-  const filled = [`cotal.${s}.svc`, `cotal.${s}.epj`, `cotal.${s}.wfj`, `$O.cotal_files_${s}.C`];
+  const filled = [`cotal.${s}.svc`, `cotal.${s}.conv`, `cotal.${s}.epj`, `cotal.${s}.wfj`, `$O.cotal_files_${s}.C`];
   return [
     {
       account: "store",

@@ -599,6 +599,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "recipients",
           "own-dms",
           "file-write",
+          "conversation",
           "request",
           "goal",
           "goals",
@@ -646,11 +647,13 @@ describe("the daemons' profiles", () => {
     expect(destructive.map(({ name, row }) => `${name} ${row.op} ${row.subject}`).toSorted()).toEqual([
       "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPJ_main",
       "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPW_main",
+      "delivery pub $JS.API.STREAM.MSG.DELETE.CONV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DM_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.OBJ_cotal_files_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
+      "delivery pub $JS.API.STREAM.PURGE.CONV_main",
       "delivery pub $JS.API.STREAM.PURGE.DLV_main",
       "delivery pub $JS.API.STREAM.PURGE.OBJ_cotal_files_main",
       "history-purger pub $JS.API.STREAM.MSG.DELETE.DLV_main",
@@ -661,7 +664,7 @@ describe("the daemons' profiles", () => {
       "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
-      ...["CHAT", "DLV", "DM", "EPJ", "KV_cotal_anycast", "OBJ_cotal_files", "TASK"].map(
+      ...["CHAT", "CONV", "DLV", "DM", "EPJ", "KV_cotal_anycast", "OBJ_cotal_files", "TASK"].map(
         (stream) => `store-cleaner pub $JS.API.STREAM.MSG.DELETE.${stream}_main`,
       ),
       "store-cleaner pub $JS.API.STREAM.PURGE.WFJ_main",

@@ -11,4 +11,10 @@ export type Widening = {
   readonly reason: string;
 };
 
-export const WIDENINGS: readonly Widening[] = [];
+export const WIDENINGS: readonly Widening[] = [
+  {
+    given: [],
+    rights: ["pub ep.one.delivery.conversation.OWNER.ACTOR.UID.*"],
+    reason: "An agent reaches only its own conversations, and those of the requests that it holds.",
+  },
+];

@@ -1,19 +1,14 @@
-/** Finds the agents that have seen a request, and the copies of its files that they have uploaded. */
+/** Finds the copies of a request's files that its agents have uploaded. */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { type Principal, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import { FileStore } from "../../file-store/store.ts";
 import type { RequestContext } from "../context.ts";
+import { agentsOf } from "../state.ts";
 
 const CONCURRENT_LOOKUPS = 8;
 
 type Copies = { readonly agent: Principal; readonly digests: readonly string[] };
-
-/** Returns their addresses. */
-export function agentsOf({ route, agent, receivedBy = [], usage = {} }: RequestRow): string[] {
-  const recipient = route !== undefined && "agent" in route ? route.agent : undefined;
-  return [...new Set([recipient, agent, ...receivedBy, ...Object.keys(usage)])].filter((each) => each !== undefined);
-}
 
 /**
  * An agent uploads a file again to pass it on. If its own request is then refused, or it stops before it sends that,

@@ -176,6 +176,8 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
     stream(names.wfj, [patterns.wfjAll], { discard: "new", deny_delete: true }),
     // Inputs and records of Serving services, append-only. Some commits are atomic batches.
     stream(names.srv, [patterns.srvAll], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }),
+    // The conversations of model agents. Only the delivery service writes them, and it limits their size and age.
+    stream(names.conv, [patterns.convAll], { discard: "new" }),
     // Files. Only the delivery service writes them. The record of a removed file is replaced by one that has a TTL.
     stream(names.files, [objectChunks(files, ">"), objectMeta(files, ">"), objectIndex(files, ">")], {
       discard: "new",
