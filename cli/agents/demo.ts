@@ -1,4 +1,4 @@
-/** `cotal init --demo`: writes a team of three scripted agents, and starts it. */
+/** `cotal init --demo` and `cotal init --model`: write a team of three agents, and start it. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TEAM_FILE } from "../../shared/agents/files/team-file.ts";
@@ -11,30 +11,38 @@ import { oneLine } from "../core/output/text.ts";
 import { ownCommand } from "../core/own-command.ts";
 import type { Invocation } from "../program.ts";
 import { teamUp } from "./commands/team.ts";
+import { type ModelOptions, modelTeamText } from "./model-team.ts";
 
-export async function startDemo(invocation: Invocation<object>, directory: string): Promise<Exit> {
+export type DemoOptions = ModelOptions & { readonly model?: string };
+
+/** Without a `model`, the agents are scripted. */
+export async function startDemo(invocation: Invocation<DemoOptions>, directory: string): Promise<Exit> {
   const { options, out } = invocation;
+  const { model } = options;
+  const text =
+    model === undefined
+      ? readFileSync(shippedFile("examples/demo/cotal.yaml"), "utf8")
+      : modelTeamText(model, options, process.env);
   const file = join(directory, TEAM_FILE);
-  const isNew = writeTeamFile(directory, file);
+  const isNew = writeTeamFile(directory, file, text);
   const [created, kept] = isNew ? [[file], []] : [[], [file]];
   out.item(
-    { kind: "init", agent: "scripted", created, kept },
+    { kind: "init", agent: model === undefined ? "scripted" : "model", created, kept },
     `${isNew ? "Created" : "Kept the existing"} ${oneLine(file)}`,
   );
   if (!(await startSpace(options, out))) return Exit.Refused;
-  await teamUp(invocation, file);
+  await teamUp(invocation as Invocation<object>, file);
   out.lines("", "Next:", out.style("cyan", `  ${ownCommand()} ask lead "Where is order 17?" --wait`));
   return Exit.Done;
 }
 
 /** Returns false if the file is there already. Another team's file is refused, because its agents could run anything. */
-function writeTeamFile(directory: string, file: string): boolean {
-  const text = readFileSync(shippedFile("examples/demo/cotal.yaml"), "utf8");
+function writeTeamFile(directory: string, file: string, text: string): boolean {
   const existing = readIfThere(file);
   if (existing === text) return false;
   // A sandbox creates an empty `cotal.yaml`, so that its agent cannot.
   if (existing !== undefined && existing !== "") {
-    const next = "start that team with cotal team up, or run cotal init --demo in another directory";
+    const next = "start that team with cotal team up, or run this command in another directory";
     throw notExecuted(ErrorCode.Conflict, `${file} already describes a team`, next);
   }
   mkdirSync(directory, { recursive: true });

@@ -31,8 +31,6 @@ export async function startApp(): Promise<App> {
   if (!existsSync(join(HERE, "policy/node_modules"))) await run("npm", ["install"], { cwd: join(HERE, "policy") });
   const folder = mkdtempSync(join(tmpdir(), "triage-"));
   const env = {
-    MODEL_KEY: "none",
-    MODEL_TOOLS: "true",
     ...process.env,
     COTAL_STATE: join(folder, "state"),
     POLICY_URL: `http://127.0.0.1:${await freePort()}`,

@@ -3,13 +3,16 @@ apiVersion: cotal/v1
 kind: Mesh
 name: model
 
+model:
+  name: ${MODEL_NAME}
+  url: ${MODEL_URL}
+  # If the endpoint needs a key, name its variable:
+  # keyVariable: MODEL_KEY
+
 agents:
   writer:
-    agent: program
-    command: [node, writer.mts]
-    cwd: agents
     role: writer
-    permissions: allow
-    capabilities: [com.example.orders]
-    env: [MODEL_URL, MODEL_NAME, MODEL_KEY, MODEL_TOOLS]
     instructions: You answer the customers of a shop. Reply in one or two sentences.
+    # Its model gets the service's commands as tools, except the one that a rule denies.
+    capabilities: [com.example.orders]
+    permissionRules: [{ decision: deny, server: com.example.orders, tool: refund }]

@@ -5,10 +5,13 @@ import { type Command, Option } from "commander";
 import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { installedPreset, isOnPath } from "../../../shared/agents/programs/find.ts";
 import { PROGRAMS, installCommand } from "../../../shared/agents/programs/programs.ts";
+import { PROVIDERS } from "../../../shared/agents/files/model-fields.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { COMPLETE_PRESETS, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER, TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import { BUILT_IN_WORKFLOW } from "../../../shared/application/contract.ts";
+import type { DemoOptions } from "../demo.ts";
 import { offerInstall } from "../install-program.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
 import { Exit } from "../../core/exit.ts";
@@ -17,7 +20,7 @@ import { oneLine } from "../../core/output/text.ts";
 import { ownCommand } from "../../core/own-command.ts";
 import { type Invocation, handle } from "../../program.ts";
 
-type InitOptions = { readonly agent?: PresetName; readonly demo?: boolean };
+type InitOptions = DemoOptions & { readonly agent?: PresetName; readonly demo?: boolean };
 
 const TEAM = `# The agents that \`cotal team up\` keeps running.
 apiVersion: cotal/v1
@@ -60,13 +63,32 @@ export function registerInit(program: Command): void {
       new Option("--demo", "instead, write a lead and two peers that need no API key, and start them").conflicts(
         "agent",
       ),
+    )
+    .addOption(
+      new Option("--model <name>", "instead, write a lead and two peers that use this model, and start them").conflicts(
+        ["agent", "demo"],
+      ),
+    )
+    .option("--url <address>", "with --model: its API, such as http://127.0.0.1:11434/v1 (default: its provider's)")
+    .addOption(
+      new Option(
+        "--provider <name>",
+        "with --model: whose API that is (default: openai with --url, or else the model's maker)",
+      ).choices(PROVIDERS),
+    )
+    .option(
+      "--key-variable <name>",
+      "with --model: the variable that has the key (default: none with --url, or else the provider's own)",
     );
   handle<InitOptions>(command, init);
 }
 
 async function init(invocation: Invocation<InitOptions>, directory = "."): Promise<Exit> {
   const { options, out } = invocation;
-  if (options.demo === true) return (await import("../demo.ts")).startDemo(invocation, directory);
+  if (options.model === undefined && (options.url ?? options.provider ?? options.keyVariable) !== undefined)
+    throw badRequest("--url, --provider and --key-variable need a model", "add --model NAME");
+  if (options.demo === true || options.model !== undefined)
+    return (await import("../demo.ts")).startDemo(invocation, directory);
   const { env } = process;
   const agent = options.agent ?? installedPreset(env) ?? installedPreset(env, "vendorCommand") ?? "scripted";
   const program = PROGRAMS[agent];

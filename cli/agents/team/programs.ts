@@ -79,15 +79,23 @@ function copiesFolder(target: Target, team = "unnamed"): string | undefined {
   return join(shared, "programs", team);
 }
 
-/** The words of the persona's `command` that name files in its directory. */
-function programFiles({ command = [] }: Persona, directory: string): string[] {
+/** A model agent's only programs are its MCP servers. */
+function commandWords({ agent, command = [], mcpServers = {} }: Persona): string[] {
+  if (agent !== "model") return command;
+  return Object.values(mcpServers).flatMap((server) =>
+    "url" in server ? [] : [server.command, ...(server.args ?? [])],
+  );
+}
+
+/** Those words that name files in the persona's directory. */
+function programFiles(persona: Persona, directory: string): string[] {
   const isFile = (word: string): boolean => unlessFailing(() => statSync(join(directory, word)).isFile()) === true;
-  return command.filter((word) => !isAbsolute(word) && isFile(word));
+  return commandWords(persona).filter((word) => !isAbsolute(word) && isFile(word));
 }
 
 /** For a command such as `npm start`, which names none of its files. */
-const hasOwnDirectory = ({ command, cwd }: Persona, directory: string): boolean =>
-  command !== undefined && cwd !== undefined && !isAbsolute(cwd) && existsSync(directory);
+const hasOwnDirectory = (persona: Persona, directory: string): boolean =>
+  commandWords(persona).length > 0 && persona.cwd !== undefined && !isAbsolute(persona.cwd) && existsSync(directory);
 
 function versionOf(directory: string, files: readonly string[]): string {
   const hash = createHash("sha256");

@@ -10,7 +10,10 @@ export const REASONING_EFFORTS = ["none", "minimal", "low", "medium", "high", "x
 
 /** YAML scalars arrive as text. */
 const numberIn = (schema: z.ZodType<number>): z.ZodType<number> =>
-  z.preprocess((value) => (typeof value === "string" && /^\d*\.?\d+$/.test(value) ? Number(value) : value), schema);
+  z.preprocess(
+    (value) => (typeof value === "string" && /^\d*\.?\d+(?:e-\d+)?$/.test(value) ? Number(value) : value),
+    schema,
+  );
 
 const Amount = numberIn(z.number("expected the price of a million tokens, such as 2.50").nonnegative());
 
@@ -29,6 +32,8 @@ export const ModelFields = z
     url: A2aFields.shape.url.unwrap(),
     /** The manager's variable that has the key. The message must not repeat a key that was written here. */
     keyVariable: z.string().regex(/^[A-Z_][A-Z\d_]{0,127}$/, "expected the name of a variable, such as MY_API_KEY"),
+    /** As metadata, a key would be stored and listed with the persona. */
+    apiKey: z.never("put the key in a variable, and write keyVariable with the name of a variable"),
     price: Price,
     temperature: numberIn(z.number("expected a number from 0 to 2").min(0).max(2)),
     /** The longest reply of the model. Default: the provider's. */

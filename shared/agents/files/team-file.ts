@@ -18,6 +18,7 @@ import { APPLICATION_SECTIONS, type Application, parseApplication } from "./team
 import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
 import { parseDoDefaults } from "./team-do.ts";
+import { type ModelSettings, inheritedModel, parseTeamModel } from "./team-model.ts";
 import { describePeers, warnOfPeers } from "./team-peers.ts";
 import {
   CHANNEL_RIGHTS,
@@ -94,6 +95,7 @@ const TeamFields = z.object({
   space: ShortName.optional(),
   agents: Fields,
   agent: Preset,
+  model: z.unknown().optional(),
   personaPermissions: PersonaPermissions.optional(),
   channels: Fields.default({}),
   defaults: z.unknown().optional(),
@@ -138,6 +140,8 @@ export function readTeamFile(file: string): Team {
   warnOfIgnored(yaml, team, IGNORED_TEAM_FIELDS, []);
   if (section !== undefined && team.name === undefined)
     throw yaml.error([section], "this section needs a name for the team", "add a line such as name: support");
+  const model = team.model === undefined ? undefined : readModel(yaml, team.model);
+  if (model !== undefined) team.agent ??= "model";
   const names = Object.keys(team.agents);
   const { channelsOf, settings } = parseChannels(yaml, team, names);
   const agents = names.map((name) => {
@@ -145,7 +149,7 @@ export function readTeamFile(file: string): Team {
     if (!ROLE_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
     const first = names.find((other) => defaultAgentName(other) === defaultAgentName(name));
     if (first !== name) throw yaml.error(path, `this is the same agent as ${first}, because - becomes _`, "rename one");
-    return resolveAgent({ yaml, file, team }, name, channelsOf(name));
+    return resolveAgent({ yaml, file, team, model }, name, channelsOf(name));
   });
   const declared = agents.map(({ persona }) => persona);
   const personas = declared.map((persona) => describePeers(persona, declared));
@@ -164,15 +168,25 @@ export function readTeamFile(file: string): Team {
     rolesKeepingText: parseRolesKeepingText(yaml, heldRoles),
     application,
     rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
-    urlVariables: new Map(names.map((name) => [name, urlVariablesOf(team.agents[name])])),
+    urlVariables: new Map(agents.map(({ persona, urlVariables }) => [persona.name, urlVariables])),
     channels: settings,
     warnings: [...new Set(yaml.warnings)],
     rightsWarnings: agents.flatMap(({ warning }) => warning ?? []),
   };
 }
 
-type Source = { readonly yaml: YamlFile; readonly file: string; readonly team: TeamFields };
-type ResolvedAgent = { readonly persona: Persona; readonly rights: Right[]; readonly warning: string | undefined };
+type Source = {
+  readonly yaml: YamlFile;
+  readonly file: string;
+  readonly team: TeamFields;
+  readonly model: ModelSettings | undefined;
+};
+type ResolvedAgent = {
+  readonly persona: Persona;
+  readonly rights: Right[];
+  readonly warning: string | undefined;
+  readonly urlVariables: string[];
+};
 
 /** Combines the persona file, the agent's entry, which overrides it, and the channels, which add to both. */
 function resolveAgent(source: Source, name: string, channels: TeamChannels): ResolvedAgent {
@@ -188,7 +202,9 @@ function resolveAgent(source: Source, name: string, channels: TeamChannels): Res
     metadata: { ...inherited?.metadata, ...overrides.metadata },
   };
   if (agent !== undefined) draft.agent = agent;
-  const persona = completePersona(draft, yaml, path);
+  const ofTeam = agent === "model" ? inheritedModel(source.model, draft) : {};
+  const model = draft.model ?? ofTeam.model;
+  const persona = completePersona({ ...ofTeam, ...draft, ...(model !== undefined && { model }) }, yaml, path);
   const { subscribe, allowSubscribe, allowPublish } = channels.granted;
   const listed = {
     subscribe: [...subscribe],
@@ -205,7 +221,8 @@ function resolveAgent(source: Source, name: string, channels: TeamChannels): Res
   }
   // Other implementations require `channels`, so a file without it was written for this one.
   const problem = yaml.fields["channels"] === undefined ? undefined : rightsProblem(rights, policy, overrides);
-  return { persona, rights, warning: problem && yaml.describe(path, problem) };
+  const urlVariables = urlVariablesOf(ofTeam.url === undefined ? team.agents[name] : team.model);
+  return { persona, rights, urlVariables, warning: problem && yaml.describe(path, problem) };
 }
 
 function rightsProblem(
@@ -244,9 +261,10 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   // A `command` without `agent` selects the preset `acp`.
   const hasCommand = (rest["command"] ?? own?.draft.command) !== undefined;
   const agent = rest.agent ?? own?.draft.agent ?? (hasCommand ? undefined : team.agent);
-  // Fields such as `url` have a meaning only for A2A, wherever that preset is chosen.
-  const base = text !== undefined && agent === "a2a" ? parsePersonaDraft(text, file, agent) : own;
-  const overrides = parsePersonaFields(agent === "a2a" ? withExpandedUrl(rest, yaml, path) : rest, yaml, path, agent);
+  // Fields such as `url` have a meaning only for these presets, wherever they are chosen.
+  const hasServer = agent === "a2a" || agent === "model";
+  const base = text !== undefined && hasServer ? parsePersonaDraft(text, file, agent) : own;
+  const overrides = parsePersonaFields(hasServer ? withVariables(rest, "url", yaml, path) : rest, yaml, path, agent);
   // An empty entry is not enough even with a default preset, so that a misspelt name is still reported.
   const isInline = overrides.agent !== undefined || (team.agent !== undefined && Object.keys(given).length > 0);
   if (base === undefined && (stated !== undefined || !isInline)) {
@@ -256,16 +274,22 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   return { agent, overrides, instructions, policy, base: base && { draft: base.draft, file } };
 }
 
-/** An A2A agent's `url` can be a variable, because its server has another address in a container than on a laptop. */
-function withExpandedUrl(entry: Readonly<Record<string, unknown>>, yaml: YamlFile, path: FieldPath): typeof entry {
-  const { url } = entry;
-  if (typeof url !== "string" || !url.startsWith("${")) return entry;
+/** A `url` can be a variable, because its server has another address in a container than on a laptop. */
+function withVariables<Entry>(entry: Entry, field: "url" | "name", yaml: YamlFile, path: FieldPath): Entry {
+  const text = isObject(entry) ? entry[field] : undefined;
+  if (typeof text !== "string" || !text.startsWith("${")) return entry;
   const valueOf = (variable: string, fallback?: string): string => {
     const value = process.env[variable] || fallback;
     if (value !== undefined) return value;
-    throw yaml.error([...path, "url"], `${variable} is not set`, `set it, or write \${${variable}:-ADDRESS}`);
+    const placeholder = field === "url" ? "ADDRESS" : "NAME";
+    throw yaml.error([...path, field], `${variable} is not set`, `set it, or write \${${variable}:-${placeholder}}`);
   };
-  return { ...entry, url: expandVariables(url, valueOf) };
+  return { ...entry, [field]: expandVariables(text, valueOf) };
+}
+
+function readModel(yaml: YamlFile, section: unknown): ModelSettings {
+  const withUrl = withVariables(section, "url", yaml, ["model"]);
+  return parseTeamModel(yaml, withVariables(withUrl, "name", yaml, ["model"]));
 }
 
 const urlVariablesOf = (entry: unknown): string[] =>

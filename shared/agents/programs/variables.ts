@@ -3,15 +3,19 @@ import { createHmac } from "node:crypto";
 import { httpUrl } from "../files/a2a-fields.ts";
 import { templatesOf, variablesIn } from "../files/mcp-servers.ts";
 import type { Persona } from "../files/persona.ts";
+import { keyVariableOf } from "./model-api.ts";
 
-/** The metadata in which `cotal team up` names the variable from which it took an A2A agent's `url`. */
+/** The metadata in which `cotal team up` names the variable from which it took an agent's `url`. */
 export const URL_VARIABLE_FIELD = "urlVariable";
 
-/** The scheme, host and port of an A2A agent's server. */
+/** The scheme, host and port of the server of an A2A agent or a model agent. */
 export const originOf = ({ url = "" }: Persona): string | undefined => httpUrl(url)?.origin;
 
-/** Those whose values go to an A2A agent's server, or get the token that does. */
-export function credentialVariables({ headers = {}, oauthClient }: Persona): string[] {
+/** Those whose values go to that server, or get the token that does. */
+export function credentialVariables(persona: Persona): string[] {
+  const { headers = {}, oauthClient } = persona;
+  const key = keyVariableOf(persona);
+  if (key !== undefined) return [key];
   const templates = [...Object.values(headers), oauthClient?.clientId ?? "", oauthClient?.clientSecret ?? ""];
   return [...new Set(templates.flatMap(variablesIn))];
 }

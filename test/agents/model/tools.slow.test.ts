@@ -129,12 +129,14 @@ test("an endless loop of tools fails with its cause", async () => {
 });
 
 test("a peer's question reaches the sender, and the answer continues both conversations", async () => {
-  const peer = await start(({ messages, question }) =>
-    messages.length === 1
-      ? { calls: [["ask_user", { question: "Which order?" }]] }
-      : `${messages[0].text} ${question}: shipped`,
+  const peer = await start(
+    ({ messages, question }) =>
+      messages.length === 1
+        ? { calls: [["ask_user", { question: "Which order?" }]] }
+        : `${messages[0].text} ${question}: shipped`,
+    { questionTool: true },
   );
-  const { ask } = await start(
+  const { ask, model } = await start(
     ({ question, results: [result] }) => {
       if (result === undefined) return { calls: [[`ask_${peer.role}`, { question }]] };
       return result.includes("needs an answer") ? { calls: [["ask_user", { question: "Which order?" }]] } : result;
@@ -143,6 +145,7 @@ test("a peer's question reaches the sender, and the answer continues both conver
   );
   const asked = await ask("Status of");
   expect(asked).toMatchObject({ state: "needs-input", text: "Which order?" });
+  expect(model.calls.map(({ tools }) => tools.includes("ask_user"))).toEqual([false, true]);
   expect(await ask("17", { thread: asked.thread })).toMatchObject({
     text: "Status of 17: shipped",
     conversationLost: false,
@@ -183,7 +186,7 @@ test("answers messages and a workflow's turns, each sender in its own conversati
       if (question === "unsure") return { calls: [["ask_user", { question: "Which?" }]] };
       return question.startsWith("json") ? '{"n": 1}' : `${messages.length}: ${question}`;
     },
-    { peers: { [peer.role]: "" } },
+    { peers: { [peer.role]: "" }, questionTool: true },
   );
   for (const [text, answer] of [
     ["a", "1: a"],

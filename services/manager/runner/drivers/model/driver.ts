@@ -91,7 +91,7 @@ function driveConversation(shared: Shared, thread?: string): Driver {
         earlier,
         files: new FileReader(session, attachmentDirectory(host, thread), signal),
         responseFormat: responseFormatOf(message, [...conversation.steps, ...inputs]),
-        listTools: (hasFiles) => toolbox.list({ hasFiles, canAsk: turn.canAsk }),
+        listTools: (steps) => toolbox.list([...earlier.flatMap((round) => round.steps), ...steps], turn.canAsk),
         countCalls: (change) => (runningCalls += change),
         listener: {
           onAttempt: () => output?.endPassage(),

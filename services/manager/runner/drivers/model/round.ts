@@ -23,7 +23,7 @@ export type RoundContext = CallContext & {
   readonly conversation: Conversation;
   /** The earlier rounds that this agent may show its model. */
   readonly earlier: readonly Round[];
-  readonly listTools: (hasFiles: boolean) => Promise<readonly Tool[]>;
+  readonly listTools: (steps: readonly Step[]) => Promise<readonly Tool[]>;
   readonly listener: Parameters<Model["call"]>[1];
   /** Called for each reply, before it is stored. */
   readonly onReply: (step: ModelStep) => void;
@@ -55,7 +55,7 @@ export async function runRound(context: RoundContext, inputs: readonly InputStep
       if (calls.length === 0) return { text: textOf(last), stoppedEarly: last.stoppedEarly };
       // The model would never read their results.
       if (modelSteps(steps).length >= maxModelCalls) return { text: "", stoppedEarly: endlessLoop(maxModelCalls) };
-      await runCalls(context, last, await toolsOf(context, steps));
+      await runCalls(context, last, await context.listTools(steps));
       const questions = questionsIn(last, steps);
       if (questions.length > 0) return { text: textOf(last), questions };
     }
@@ -68,16 +68,13 @@ export async function runRound(context: RoundContext, inputs: readonly InputStep
 const endlessLoop = (limit: number): string =>
   `the model still asked for tools after ${limit} calls, which is its maxModelCalls`;
 
-const toolsOf = ({ listTools, earlier }: RoundContext, steps: readonly Step[]): Promise<readonly Tool[]> =>
-  listTools(filesOf([...earlier.flatMap((round) => round.steps), ...steps]).length > 0);
-
 async function callModel(
   context: RoundContext,
   steps: readonly Step[],
 ): Promise<{ step: ModelStep; isMalformed: boolean }> {
   const { conversation, model, listener, signal, transcript, responseFormat } = context;
   const earlier = context.earlier.filter((round) => hasUsableReply(round.steps));
-  const tools = responseFormat === undefined ? await toolsOf(context, steps) : [];
+  const tools = responseFormat === undefined ? await context.listTools(steps) : [];
 
   for (let shortened = shorteningSoFar(earlier, steps); ;) {
     const call = await modelCallOf(context, earlier, steps, tools, shortened);

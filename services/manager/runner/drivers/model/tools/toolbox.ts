@@ -2,14 +2,16 @@
 import { peersOf } from "../../../../../../shared/agents/files/peers.ts";
 import { endpointCapabilities } from "../../../../../../shared/endpoints/contract/wire/capabilities.ts";
 import { shortDigest } from "../../../../../../shared/requests/contract/requests.ts";
+import type { Step } from "../../../../../../shared/requests/contract/conversations.ts";
+import { filesOf } from "../messages.ts";
 import { listCommands } from "./commands.ts";
 import { peerTool } from "./peers.ts";
 import { QUESTION_TOOL } from "./question.ts";
 import type { Tool, ToolHost } from "./tool.ts";
 
 export type Toolbox = {
-  /** Throws if a server has never listed its tools. Without them, the model would make up an answer. */
-  readonly list: (needs: { readonly hasFiles: boolean; readonly canAsk: boolean }) => Promise<Tool[]>;
+  /** Throws if a server has never listed its tools. Without them, the model would make up an answer. `steps` are the conversation's. */
+  readonly list: (steps: readonly Step[], canAsk: boolean) => Promise<Tool[]>;
 };
 
 /** An MCP server or a service. */
@@ -32,7 +34,8 @@ export function openToolbox(host: ToolHost): Toolbox {
   ].map((source) => remembering(host, source));
 
   return {
-    list: async ({ hasFiles, canAsk }) => {
+    list: async (steps, canAsk) => {
+      const hasFiles = filesOf(steps).length > 0;
       const peers = peersOf(persona).map((peer) => peerTool(peer, hasFiles));
       const listed = await Promise.all(
         sources.map(async ({ name, list }) => (await list()).map((tool) => ({ source: name, tool }))),
@@ -43,7 +46,9 @@ export function openToolbox(host: ToolHost): Toolbox {
       const others = listed
         .flat()
         .map(({ source, tool }) => (isUsable(tool.name) ? tool : { ...tool, name: longName(source, tool.name) }));
-      return [...peers, ...others, ...(canAsk && persona.questionTool !== false ? [QUESTION_TOOL] : [])];
+      // A small model chooses among its peers less well with a further tool, and some servers refuse a model any tool.
+      const { questionTool = others.length > 0 || steps.some(({ kind }) => kind === "result") } = persona;
+      return [...peers, ...others, ...(canAsk && questionTool ? [QUESTION_TOOL] : [])];
     },
   };
 }
