@@ -35,6 +35,7 @@ import { loadSlow } from "./load/load-slow.ts";
 import { slowReader } from "./load/slow-reader.ts";
 import { manager } from "./manager/manager.ts";
 import { manySpaces } from "./space/many-spaces.ts";
+import { modelPeers } from "./peers/model-peers.ts";
 import { peers } from "./peers/peers.ts";
 import { plan } from "./changes/plan.ts";
 import { prepare } from "./changes/prepare.ts";
@@ -110,6 +111,7 @@ const FROM_CHECKOUT: Benches = {
   manager,
   answers,
   peers,
+  "model-peers": modelPeers,
   projects,
   "do-small": smallTask,
   "do-history": manyTasks,

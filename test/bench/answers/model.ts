@@ -1,6 +1,6 @@
 /** Asks the model at the OpenAI-compatible endpoint that the environment names. */
 
-export type ChatMessage = { readonly role: "user" | "assistant"; readonly content: string };
+export type ChatMessage = { readonly role: "system" | "user" | "assistant"; readonly content: string };
 export type Completion = { readonly text: string; readonly promptTokens: number };
 export type ModelTool = { readonly name: string; readonly description: string; readonly parameters: object };
 /** `arguments` is JSON text. */
@@ -11,7 +11,7 @@ export const MODEL_VARIABLES = ["MODEL_URL", "MODEL_NAME", "MODEL_KEY"];
 /** Enough for a sentence. A small model often goes on for much longer. */
 const MAX_OUTPUT_TOKENS = 32;
 /** Enough for one call that repeats the question. */
-const MAX_CALL_TOKENS = 64;
+export const MAX_CALL_TOKENS = 64;
 
 export async function complete(messages: readonly ChatMessage[]): Promise<Completion> {
   const { text, promptTokens } = await post({ messages, max_tokens: MAX_OUTPUT_TOKENS });

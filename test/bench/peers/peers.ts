@@ -11,7 +11,7 @@ import { z } from "zod";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
-import { MODEL_VARIABLES, type ModelTool, completeWithTools } from "../answers/model.ts";
+import { type ChatMessage, MODEL_VARIABLES, type ModelTool, completeWithTools } from "../answers/model.ts";
 import { type Report, benchLine, median } from "../support/line.ts";
 import { PEERS, QUESTIONS } from "./questions.ts";
 
@@ -21,7 +21,8 @@ type Ask = (text: string) => Promise<Attempt>;
 type Score = { readonly right: number; readonly promptTokens: number };
 
 const AGENT = [process.execPath, join(import.meta.dirname, "acp-agent.ts")];
-const INSTRUCTIONS = "You work in a shop's customer support. Pass each question to the colleague who can answer it.";
+export const INSTRUCTIONS =
+  "You work in a shop's customer support. Pass each question to the colleague who can answer it.";
 
 const FunctionArguments = z.object({ question: z.string().min(1) });
 const FUNCTIONS: readonly ModelTool[] = Object.entries(PEERS).map(([peer, description]) => ({
@@ -30,7 +31,7 @@ const FUNCTIONS: readonly ModelTool[] = Object.entries(PEERS).map(([peer, descri
   parameters: { type: "object", properties: { question: { type: "string" } }, required: ["question"] },
 }));
 
-async function score(route: string, ask: Ask): Promise<Score> {
+export async function score(route: string, ask: Ask): Promise<Score> {
   const tokens: number[] = [];
   let right = 0;
   for (const { text, peer } of QUESTIONS) {
@@ -49,9 +50,11 @@ async function score(route: string, ask: Ask): Promise<Score> {
   return { right, promptTokens: median(tokens) };
 }
 
-async function askDirectly(question: string): Promise<Attempt> {
+const askDirectly = (question: string): Promise<Attempt> =>
   // The instructions are in the user's message, as through Cotal. After a second system message, SmolLM2 ignores its tools.
-  const messages = [{ role: "user", content: `${INSTRUCTIONS}\n\n${question}` }] as const;
+  callFunctions([{ role: "user", content: `${INSTRUCTIONS}\n\n${question}` }]);
+
+export async function callFunctions(messages: readonly ChatMessage[]): Promise<Attempt> {
   const { text, firstCall, promptTokens } = await completeWithTools(messages, FUNCTIONS);
   const isValid = FunctionArguments.safeParse(parseJson(firstCall?.arguments ?? "")).success;
   const reached = Object.keys(PEERS).find((peer) => isValid && firstCall?.name === `ask_${peer}`);

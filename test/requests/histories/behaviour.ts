@@ -7,8 +7,8 @@ export type PeerResult = { readonly state: string; readonly text: string };
 export type Ending = { readonly state: "answered" | "needs-input" | "failed"; readonly text: string };
 
 export type Means = {
-  /** Names what the holder remembers earlier requests by. */
-  readonly conversation?: string;
+  /** Names what the holder remembers earlier requests by, or lists those that its prompt has. */
+  readonly conversation?: string | Item[];
   /** Resolves if the holder is interrupted, and obeys that. */
   readonly interrupted?: Promise<void>;
   /** Returns undefined if the peer's reply will start another turn, which must then call `resume`. */

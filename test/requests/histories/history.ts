@@ -153,7 +153,7 @@ export class History {
     for (const holder of model.holdersOf("peer", "stopped")) await holders.connect(holder);
     await rules.checkAllEnd(this);
     await rules.checkHandedOver(model);
-    rules.checkResults(model);
+    rules.checkResults(this);
     await rules.checkDoctorIsQuiet(this);
 
     // An erasure is costly, so only the first few threads or requests are erased.

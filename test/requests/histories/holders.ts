@@ -8,18 +8,20 @@ import type { Session } from "../../../shared/sdk/index.ts";
 import { playA2aAgent } from "./a2a-agent.ts";
 import { playAcpAgent } from "./acp-agent.ts";
 import { handle, isHandedOver } from "./behaviour.ts";
+import { playModel } from "./model-agent.ts";
 import type { Holder, Model, Role } from "./model.ts";
 import type { HistorySpace } from "./space.ts";
 
 /**
  * - `acp` has the default persona, `forgetful` cannot reopen a conversation, and `shared` has one for all callers.
  * - `declared` is like `acp`, but declares its peers, and so has only one way to ask.
+ * - `model` is a model agent. It is listed twice, because two of them share their threads.
  * - `program` is a managed SDK program, and `sdk` one that runs outside a manager.
  * - `inbox` reads its inbox itself. `reader` does too, but never says that it has started, and ignores follow-ups.
  */
 export const KINDS = {
-  desk: ["acp", "forgetful", "shared", "a2a", "program", "sdk", "inbox", "declared"],
-  peer: ["acp", "a2a", "program", "sdk", "reader"],
+  desk: ["acp", "forgetful", "shared", "a2a", "program", "sdk", "inbox", "declared", "model", "model"],
+  peer: ["acp", "a2a", "program", "sdk", "reader", "model"],
 } as const;
 
 export const isManaged = ({ kind }: Holder): boolean => !["sdk", "inbox", "reader"].includes(kind);
@@ -88,6 +90,10 @@ export class Holders {
     const { agents } = this.#space;
     const { runnerPid } = await agents.get(holder.name);
     holder.restarts += 1;
+    if (holder.kind === "model" && !this.#space.mayKillModelAgents()) {
+      await this.#space.mustOperate("agent", "restart", holder.name);
+      return;
+    }
     process.kill(runnerPid, "SIGKILL");
     await this.#model.eventually(1, "a runner does not restart", async () => {
       const { runnerPid: now, state } = await agents.get(holder.name);
@@ -108,6 +114,19 @@ export class Holders {
       const server = await playA2aAgent(this.#model, holder);
       this.#cleanUps.push(server.stop);
       return ["agent: a2a", `url: ${server.url}`, "maxConcurrentTurns: 1"];
+    }
+    if (kind === "model") {
+      const server = await playModel(this.#model, holder);
+      this.#cleanUps.push(server.stop);
+      const peers = holder.role === "desk" ? [`peers: [${this.#model.roleName("peer")}]`] : [];
+      return [
+        "agent: model",
+        `url: ${server.url}`,
+        "model: m",
+        "maxConcurrentTurns: 1",
+        "questionTool: true",
+        ...peers,
+      ];
     }
     const isProgram = kind === "program";
     const serve = isProgram

@@ -162,9 +162,9 @@ export class Model {
   }
 
   /** `conversation` is undefined for a holder that remembers nothing. */
-  addVisit(item: Item, holder: Holder, conversation: string | undefined): Visit {
-    const earlier = this.#conversations.get(conversation) ?? [];
-    if (conversation !== undefined) this.#conversations.set(conversation, [...earlier, item]);
+  addVisit(item: Item, holder: Holder, conversation: string | Item[] | undefined): Visit {
+    const earlier = Array.isArray(conversation) ? conversation : (this.#conversations.get(conversation) ?? []);
+    if (typeof conversation === "string") this.#conversations.set(conversation, [...earlier, item]);
     const visit = { holder, order: this.tick(), earlier, isHanging: false };
     item.visits.push(visit);
     return visit;

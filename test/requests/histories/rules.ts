@@ -87,7 +87,7 @@ export function checkWorkingIsTrue(model: Model): Promise<void> {
 }
 
 /** Rules 1 to 6, as far as results and prompts show them. */
-export function checkResults(model: Model): void {
+export function checkResults({ model, space }: History): void {
   for (const item of model.items) {
     if (item.end !== undefined) checkEnd(model, item);
     if (item.isRefused && (item.request !== undefined || item.visits.length > 0))
@@ -97,7 +97,8 @@ export function checkResults(model: Model): void {
     checkTurn(model, item);
   }
   for (const item of [...model.items, ...childrenOf(model)]) {
-    if (item.visits.length > 1 && !model.has(...DISRUPTIONS, "retry") && !mayBeGivenUp(item))
+    const mayHaveCrashed = space.hasKilledModelAgents() && item.visits[0]?.holder.kind === "model";
+    if (item.visits.length > 1 && !mayHaveCrashed && !model.has(...DISRUPTIONS, "retry") && !mayBeGivenUp(item))
       model.report(1, "a request runs twice", item.marker);
     for (const visit of item.visits) checkPrompt(model, item, visit);
   }
@@ -234,7 +235,8 @@ export async function checkDoctor(history: History): Promise<void> {
 }
 
 /** A runner times such an agent's turn itself. */
-const hasWatchdog = ({ kind }: Holder): boolean => ["acp", "declared", "forgetful", "shared", "a2a"].includes(kind);
+const hasWatchdog = ({ kind }: Holder): boolean =>
+  ["acp", "declared", "forgetful", "shared", "a2a", "model"].includes(kind);
 
 /** Rule 7, once all work has ended or was handed over. */
 export async function checkDoctorIsQuiet(history: History): Promise<void> {

@@ -64,6 +64,7 @@ export async function startHistorySpace(version: HistoryVersion) {
 
   const erase = (...target: string[]) => operate("task", "erase", ...target, "--yes");
   let kills = 0;
+  let modelAgentKills = 0;
   const restart = async (name: "delivery" | "broker") => {
     // Without the broker, no call gets through until every daemon has its connections and leases again.
     kills += name === "broker" ? 2 : 1;
@@ -102,6 +103,9 @@ export async function startHistorySpace(version: HistoryVersion) {
     restartDelivery: shareNextRun(() => restart("delivery")),
     crashBroker: shareNextRun(() => restart("broker")),
     countKills: () => kills,
+    /** The model agents of all histories share a process, and a third crash gives a request up. */
+    mayKillModelAgents: () => (modelAgentKills += 1) <= 2,
+    hasKilledModelAgents: () => modelAgentKills > 0,
     /** Returns the messages of doctor's findings about requests. */
     doctor: shareNextRun(doctor),
     /** These two return every marker that is stored, each with its place. */

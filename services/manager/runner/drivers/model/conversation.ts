@@ -95,7 +95,9 @@ function roundOf(entries: readonly ConversationEntry[]): Round[] {
 
 async function send({ session, turn, signal }: Access, args: ConversationArgs): Promise<ConversationPage> {
   const attempt = async (): Promise<ConversationPage> =>
-    ConversationPage.parse((await session.call(EndpointName.Delivery, "conversation" as DeliveryCommand, args)).data);
+    ConversationPage.parse(
+      (await session.call(EndpointName.Delivery, "conversation" satisfies DeliveryCommand, args)).data,
+    );
   try {
     // A reply that has been paid for is kept through any outage.
     return await attempt().catch((thrown: unknown) => {

@@ -28,6 +28,8 @@ export class PromptTooLong extends Error {}
 
 /** Google answers with 400. */
 const WRONG_KEY = /API key (?:not valid|expired)/;
+/** Anthropic answers with 400. */
+const NO_CREDIT = /^(?:Your credit balance is too low|You have reached your specified .*API usage limits)/;
 /** OpenAI answers with 429 if one request exceeds the tokens of a minute, so that waiting would never help. */
 const OVER_RATE = /^Request too large for /;
 /** The statuses of the errors that Anthropic and OpenAI report inside a stream. */
@@ -53,8 +55,9 @@ export function explainModelError(thrown: unknown, { model, key }: ModelApi): Er
   const body = APICallError.isInstance(thrown) ? thrown.responseBody : undefined;
   const explained = explainError({ code: status, message: body || said });
   if (status === 413 || explained.conversation === "full" || OVER_RATE.test(said)) return new PromptTooLong(message);
-  if (status === 402 || explained.outage === "billing")
-    return new Outage(message, { code: "billing", isUncertain: status !== 402 && !/^(?:You|Your) /.test(said) });
+  const isUnpaid =
+    status === 402 || at(thrown, "data", "error", "code") === "insufficient_quota" || NO_CREDIT.test(said);
+  if (isUnpaid) return new Outage(message, { code: "billing" });
 
   const retryAfterMs = retryAfterOf(thrown);
   if (status === 429) return new Outage(message, { code: "rate_limit", retryAfterMs });

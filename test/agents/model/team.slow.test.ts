@@ -1,0 +1,128 @@
+/** Model agents under a manager, used through the CLI as in the manual. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
+import { startItTools } from "../../support/models/it-tools.ts";
+import { type Script, startModel } from "../../support/models/stand-in.ts";
+import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { POLL } from "./agents.ts";
+
+let space: ManagedSpace;
+beforeAll(async () => {
+  space = await startManagedSpace({}, undefined, ["workflow"]);
+});
+afterAll(() => space.stop());
+
+async function withModel(script: Script) {
+  const model = await startModel(script);
+  onTestFinished(model.stop);
+  const writePersona = (name: string, ...fields: string[]) =>
+    space.writePersona(name, "agent: model", `url: ${model.url}`, `model: ${name}`, ...fields);
+  return { model, writePersona };
+}
+
+/** Says everything that the sender has written in the conversation. */
+const reciting: Script = ({ messages }) =>
+  messages.flatMap(({ role, text }) => (role === "user" ? text : [])).join(" ");
+const ask = async (role: string, text: string, thread?: string) =>
+  (await space.session.request({ role }, text, { thread })).result();
+
+test("cotal init --model starts three agents, whose threads outlast a new version and a restart, until they are erased", async () => {
+  const { model } = await withModel(({ system, tools, question, results }) => {
+    if (tools.length === 0) return system.replace(/^.*?\. /, "");
+    return results.join(" ") || { calls: tools.map((tool) => [tool, { question }]) };
+  });
+  const folder = join(space.root, "shop");
+  await space.json("init", "--model", "any", "--url", model.url, folder);
+  const { code, out } = await space.run("ask", "lead", "Where is order 17?", "--thread", "ann", "--wait");
+  expect([code, out]).toEqual([
+    0,
+    expect.stringMatching(/^Order 17 was shipped on Monday.* Deliveries take three days/),
+  ]);
+  expect(model.calls[0].tools).toEqual(["ask_orders", "ask_policy"]);
+
+  const [{ id }] = await space.json("task", "list", "--role", "lead");
+  expect((await space.run("task", "show", String(id))).out).toMatch(/any[^]*ask_orders[^]*Order 17 was shipped/);
+
+  const file = join(folder, "cotal.yaml");
+  writeFileSync(file, readFileSync(file, "utf8").replace("answer briefly", "answer kindly"));
+  await space.json("team", "up", file);
+  await space.json("down");
+  await space.up();
+  model.script = reciting;
+  expect(await ask("lead", "And 18?", "ann")).toMatchObject({
+    text: "Where is order 17? And 18?",
+    conversationLost: false,
+  });
+  expect(model.calls.at(-1).system).toContain("kindly");
+
+  await space.run("task", "erase", "--caller", "cli", "--thread", "ann", "--yes");
+  expect(await ask("lead", "And 19?", "ann")).toMatchObject({ text: "And 19?" });
+  await space.json("team", "down", file);
+}, 180_000);
+
+test("another holder continues a thread and an open request, and --fresh starts again", async () => {
+  const tools = await startItTools();
+  onTestFinished(tools.stop);
+  const { model, writePersona } = await withModel(reciting);
+  writePersona("desk", "role: desk", `mcpServers: {it: {url: "${tools.url}"}}`);
+  await space.agents.spawn({ persona: "desk", name: "desk1" });
+  await ask("desk", "one", "t");
+  model.script = ({ results }) => results[0] ?? { calls: [["reset_password", { user: "ann" }]] };
+  const open = await space.session.request({ role: "desk" }, "reset");
+  const approvals = approvalsOf(space.session);
+  await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
+
+  await space.agents.spawn({ persona: "desk", name: "desk2" });
+  await space.json("despawn", "desk1");
+  await expect
+    .poll(async () => (await approvals.list()).map(({ approval }) => approval.source), POLL)
+    .toEqual(["agent desk2"]);
+  await approvals.approve((await approvals.list())[0]);
+  expect(await open.result()).toMatchObject({
+    text: "reset for ann",
+    usage: { tokens: 220, unreported: { tokens: 0 } },
+  });
+  expect([model.calls.length, tools.calls.length]).toEqual([3, 1]);
+
+  model.script = reciting;
+  expect(await ask("desk", "two", "t")).toMatchObject({ text: "one two", conversationLost: false });
+  await space.json("agent", "restart", "desk2", "--fresh");
+  expect(await ask("desk", "three", "t")).toMatchObject({ text: "three", conversationLost: true });
+}, 120_000);
+
+test("a fallback continues the thread when the quota ends", async () => {
+  const { model, writePersona } = await withModel(reciting);
+  writePersona("paid", "role: paid", "fallback: free");
+  writePersona("free");
+  await space.agents.spawn({ persona: "paid" });
+  await ask("paid", "one", "t");
+  const quota = { status: 429, type: "insufficient_quota", message: "You exceeded your current quota" };
+  model.script = (call) => (call.body.model === "paid" ? quota : reciting(call));
+  expect(await ask("paid", "two", "t")).toMatchObject({ text: "one two", conversationLost: false });
+  expect(model.calls.map(({ body }) => body.model)).toEqual(["paid", "paid", "free"]);
+}, 120_000);
+
+test("a run's agent keeps its conversation between steps, shares it with no other run, and counts against the budget", async () => {
+  const { writePersona } = await withModel(reciting);
+  writePersona("worker", "price: {input: 1000, output: 1000}");
+  const runs = runsOf(space.session);
+  const source = `const a = await spawn("worker");
+    await turn(a, { name: "first", prompt: "one" });
+    cotal.output((await turn(a, { name: "second", prompt: "two" })).note);`;
+  const run = async (budget: string) => (await runs.start({ source, budget })).runId;
+  for (let count = 0; count < 2; count += 1) {
+    const result = await runs.result(await run("1usd"));
+    expect(result).toMatchObject({
+      state: "completed",
+      output: "one two",
+      budget: { limits: [{ spent: expect.closeTo(0.22) }] },
+    });
+  }
+  const held = await run("0.1usd");
+  const questions = async () =>
+    (await approvalsOf(space.session).list()).filter(({ approval }) => approval.source === `run ${held}`);
+  await expect.poll(questions, POLL).toHaveLength(1);
+}, 120_000);
