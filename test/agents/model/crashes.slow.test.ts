@@ -10,6 +10,7 @@ import { POLL } from "./agents.ts";
 /** The front agent asks the specialist, which calls a tool that is safe to repeat, and then one that is not. */
 const STEPS = ["front 1", "accounts 1", "list_devices", "accounts 2", "reset_password", "accounts 3", "front 2"];
 const UNKNOWN = "The outcome of this call is unknown";
+const random = randomFor("the moments of the kills");
 
 let space: ManagedSpace;
 let tools: Awaited<ReturnType<typeof startItTools>>;
@@ -83,7 +84,7 @@ test.each(STEPS)(
   "a kill at a seeded moment after %s repeats at most one step, and never the reset",
   { timeout: 150_000 },
   async (step) => {
-    const text = await ticketKilledAt(step, randomFor(step).int(30));
+    const text = await ticketKilledAt(step, random.int(0, 30));
     const repeated = started.find((each, index) => started.indexOf(each) !== index);
     expect(repeated).not.toBe("reset_password");
     // The start of the reset can be stored without the call being sent.

@@ -76,7 +76,7 @@ test("the stand-ins and the agent's requests have the official clients' types", 
       "No JSON.",
       '{"n": 1}',
     ];
-    const persona = { instructions: "Help.", questionTool: true, temperature: 0, maxOutputTokens: 99 };
+    const persona = { instructions: "Help.", questionTool: true, maxOutputTokens: 99 };
     const { model, ask } = await start(() => replies.shift(), persona, provider);
     const files = [
       { name: "a.png", content: PNG },
