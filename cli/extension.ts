@@ -11,6 +11,7 @@ import type { ProjectHandlers } from "./console/project-handlers.ts";
 import type { Invocation } from "./program.ts";
 import type { Note } from "./spaces/doctor/server-findings.ts";
 import type { TriggerHooks } from "./webhooks/triggers/hooks.ts";
+import type { FollowRun, StepViews } from "./workflows/run/step-views.ts";
 import type { McpOptions } from "./mcp/options.ts";
 
 export type Register = (program: Command) => void;
@@ -36,6 +37,9 @@ export type CliApplication = {
   readonly commands: readonly CommandEntry[];
   /** By the name of a command of the core, what adds subcommands to it. */
   readonly subcommands: Readonly<Record<string, () => Promise<Register>>>;
+  readonly stepViews: () => Promise<StepViews>;
+  /** Shows the progress of its own runs in another way than step by step. */
+  readonly follower: () => Promise<FollowRun>;
   readonly doctor: () => Promise<DoctorChecks>;
   readonly triggers: () => Promise<TriggerHooks>;
   /** Further tools of `cotal mcp`. */

@@ -18,6 +18,8 @@ export const CODING: CliApplication = {
     run: async () => (await import("./commands/run.ts")).extendRun,
     manager: async () => (await import("./commands/manager-move.ts")).registerMove,
   },
+  stepViews: async () => (await import("./progress/step-views.ts")).STEP_VIEWS,
+  follower: async () => (await import("./follower.ts")).followStages,
   doctor: async () => (await import("./doctor.ts")).DOCTOR_CHECKS,
   triggers: async () => (await import("./triggers/hooks.ts")).TRIGGER_HOOKS,
   mcpTools: async (invocation) => [(await import("./review/mcp-tool.ts")).reviewTool(invocation)],

@@ -21,7 +21,8 @@ import { questionAsker, takesKey } from "./questions.ts";
 import { answerOf } from "../../../shared/workflows/contract/answers.ts";
 import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import { addressLabel } from "../../../shared/identity/contract/people.ts";
-import { type RunContext, stepViews } from "./step-views.ts";
+import { loadStepViews } from "./load-step-views.ts";
+import type { RunContext, StepViews } from "./step-views.ts";
 
 const DETAIL_WIDTH = 70;
 const AGENT_POLL_MS = 2000;
@@ -65,8 +66,8 @@ export async function labellerFor(
 }
 
 /** Like `stepDetail`, and says who answered a checkpoint. */
-export function stepResult(step: RunStep, label: Labeller): string {
-  const [answer, detail] = [answerOf(step), stepDetail(step)];
+export function stepResult(step: RunStep, label: Labeller, views: StepViews): string {
+  const [answer, detail] = [answerOf(step), stepDetail(step, views)];
   if (answer === undefined) return detail;
   const isBare = /^\{"approved":(?:true|false)\}$/.test(detail);
   return `${answer.verdict} by ${oneLine(label(answer.by))}${isBare ? "" : `: ${detail}`}`;
@@ -74,7 +75,7 @@ export function stepResult(step: RunStep, label: Labeller): string {
 
 export const answerers = (steps: readonly RunStep[]): string[] => steps.flatMap((step) => answerOf(step)?.by ?? []);
 
-export function stepDetail(step: RunStep): string {
+export function stepDetail(step: RunStep, views: StepViews): string {
   const { kind, result, error, child } = step;
   const fields = isObject(result) ? result : {};
   const summaries: Record<string, unknown> = {
@@ -86,7 +87,7 @@ export function stepDetail(step: RunStep): string {
     request: fields["value"] ?? [fields["state"], fields["text"]].filter(Boolean).join(": "),
     child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
   };
-  const detail = error?.message ?? summaries[kind] ?? stepViews.summary(step) ?? result ?? "";
+  const detail = error?.message ?? summaries[kind] ?? views.summary(step) ?? result ?? "";
   return oneLine(
     keepStart(
       typeof detail === "string" ? detail.replaceAll(/[\r\n]+/g, " ") : JSON.stringify(detail),
@@ -97,7 +98,7 @@ export function stepDetail(step: RunStep): string {
 }
 
 /** Says what a pending step waits for and, for a checkpoint, how to answer it. */
-export function waitingLines(runId: string, step: RunStep): string[] {
+export function waitingLines(runId: string, step: RunStep, views: StepViews): string[] {
   const { prompt, schema, jsonSchema, ...input } = isObject(step.input) ? step.input : {};
   const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
   if (step.child !== undefined) return ["Waiting for a child run.", `  next: cotal run show ${step.child}`];
@@ -126,7 +127,7 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   }
   const value = schema === undefined ? "" : ` --value JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
   const [question, choices] = [
-    (typeof prompt === "string" ? prompt : "") + stepViews.question(step.input),
+    (typeof prompt === "string" ? prompt : "") + views.question(step.input),
     choicesIn(input),
   ];
   // Unlike its name, a step's key cannot also match a later question.
@@ -194,6 +195,7 @@ export async function followRun(
   runId: string,
   reportEnd = (run: Run): Exit => reportRun(context.out, run),
 ): Promise<Exit> {
+  const describeFurther = (await loadStepViews()).describer();
   const { runs, session, out } = context;
   const pending = new Map<string, RunStep>();
   const ended = new AbortController();
@@ -218,7 +220,6 @@ export async function followRun(
   void watch(AGENT_POLL_MS, () => hasPending(waitsForAgent), printHeld);
   const mayAsk = (): boolean => budgetApproval !== undefined || hasPending(waitsForAgent) || hasPending(takesKey);
   const asking = watch(QUESTION_POLL_MS, mayAsk, askQuestions);
-  const describeFurther = stepViews.describer();
   const stopListening = noteOnInterrupt(out, runId);
   try {
     for await (const event of runs.follow(runId)) {
@@ -257,12 +258,13 @@ export async function followRun(
 
 async function printProgress(context: RunContext, runId: string, step: RunStep, asks: boolean): Promise<void> {
   const { runs, out } = context;
-  const result = stepResult(step, await labellerFor(context, answerers([step])));
+  const views = await loadStepViews();
+  const result = stepResult(step, await labellerFor(context, answerers([step])), views);
   out.item(stepItem(step), `${stepState(out, step)}  ${stepLabel(step)}  ${result}`.trimEnd());
   if (!takesAnswer(step) || step.state !== "pending" || out.json) return;
   // A progress event lacks the checkpoint's prompt, so read the full step. If that fails, print the hint without it.
   const pending = await readAllSteps(runs, runId, { state: "pending" }).catch(() => undefined);
   const full = pending?.steps.find(({ key }) => key === step.key);
   if (!asks || full === undefined || !takesKey(full))
-    out.lines(...(await stepViews.reports(context, runId, full)), ...waitingLines(runId, full ?? step));
+    out.lines(...(await views.reports(context, runId, full)), ...waitingLines(runId, full ?? step, views));
 }

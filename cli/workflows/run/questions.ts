@@ -17,7 +17,8 @@ import { indented, oneLine } from "../../core/output/text.ts";
 import { answerLines, canApproveAlways } from "../../checkpoints/commands/approvals.ts";
 import { isRequestOf, labelAmong } from "./held-agents.ts";
 import { hasKeyboard, readKey, readText } from "./keyboard.ts";
-import { type RunContext, type HandTool, type OpenByHand, stepViews } from "./step-views.ts";
+import { loadStepViews } from "./load-step-views.ts";
+import type { RunContext, HandTool, OpenByHand } from "./step-views.ts";
 import { checkpointOf } from "./checkpoint-step.ts";
 
 type Context = RunContext & { readonly runId: string; readonly approvals: Approvals };
@@ -123,9 +124,10 @@ function toolQuestion(out: Output, request: Approval, name: string): Question {
 async function checkpointQuestion(context: Context, item: Approval, agents: AgentInfo[]): Promise<Question> {
   const [{ approval }, choices] = [item, choicesOf(item)];
   const { steps } = await readAllSteps(context.runs, context.runId, { state: "pending" });
-  const step = checkpointOf(item, steps, stepViews.subject);
-  const attachment = await stepViews.attachment(context, step);
-  const reports = await stepViews.reports(context, context.runId, step);
+  const views = await loadStepViews();
+  const step = checkpointOf(item, steps, views.subject);
+  const attachment = await views.attachment(context, step);
+  const reports = await views.reports(context, context.runId, step);
   // A reviewer cannot list the agents of someone else's run.
   const isOwn = approval.owner === context.session?.me.principal.owner;
   const cost = isOwn

@@ -29,7 +29,9 @@ import {
   waitingLines,
 } from "./progress.ts";
 import { questionAsker, takesKey } from "./questions.ts";
-import { stepViews, type RunContext } from "./step-views.ts";
+import { application } from "../../extension.ts";
+import { loadStepViews } from "./load-step-views.ts";
+import type { StepViews } from "./step-views.ts";
 
 type ListOptions = OperatorFlag & {
   status?: RunState[];
@@ -44,16 +46,6 @@ const MAX_PAGE = 200;
 const BAR_WIDTH = 20;
 const TASK_WIDTH = 50;
 const PROBLEM_WIDTH = 100;
-
-/** Returns `undefined` for a run that is not the application's own. */
-export type FollowRun = (context: RunContext, run: Run, runId: string, verbose: boolean) => Promise<Exit> | undefined;
-
-let ownFollower: FollowRun | undefined;
-
-/** Lets the application show the progress of its own runs in another way than step by step. */
-export function setOwnFollower(follow: FollowRun): void {
-  ownFollower = follow;
-}
 
 export function registerShow(run: Command): void {
   const listCommand = run
@@ -119,7 +111,8 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const context = { runs, session, target: invocation.target(), out };
     if (options.follow === true) {
       const followed = await retryOutages(() => runs.get(runId), {});
-      return ownFollower?.(context, followed, runId, options.verbose === true) ?? followRun(context, runId);
+      const follow = await application?.follower();
+      return follow?.(context, followed, runId, options.verbose === true) ?? followRun(context, runId);
     }
     const run = await runs.get(runId, { program: options.source });
     if (run.program !== undefined) {
@@ -128,7 +121,8 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     }
     const { steps } = await readAllSteps(runs, runId);
     const label = await labellerFor(context, [run.startedBy, run.cancelledBy ?? run.startedBy, ...answerers(steps)]);
-    printTimeline(out, run, steps, options.keys === true, label);
+    const views = await loadStepViews();
+    printTimeline(out, run, steps, { withKeys: options.keys === true, nameOf: label, views });
     if (run.startedBy !== session?.me.id) out.lines(`Started by ${label(run.startedBy)}.`);
     const awaited = run.endedAt === undefined ? awaitedSteps(steps) : [];
     printRun(out, run, { waitingFor: awaited.map(({ key }) => key) }, label);
@@ -139,21 +133,28 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
       : undefined;
     for (const step of awaited) {
       // A question that is asked here has its reports before it.
-      if (askQuestions === undefined || !takesKey(step)) out.lines(...(await stepViews.reports(context, runId, step)));
-      out.lines(...waitingLines(runId, step));
+      if (askQuestions === undefined || !takesKey(step)) out.lines(...(await views.reports(context, runId, step)));
+      out.lines(...waitingLines(runId, step, views));
     }
-    if (session !== undefined) out.lines(...(await stepViews.waits(session, runId, awaited)));
+    if (session !== undefined) out.lines(...(await views.waits(session, runId, awaited)));
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
     if (awaited.some(waitsForAgent)) await heldAgentsPrinter(session, runId, out, { withRequests: !askQuestions })();
     await askQuestions?.();
-    const hint = stepViews.hint(run);
+    const hint = views.hint(run);
     if (hint !== undefined) out.note(hint);
     if (run.stopping) out.lines("Its steps and agents are still being stopped.");
     return Exit.Done;
   });
 }
 
-function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKeys: boolean, nameOf: Labeller): void {
+type TimelineOptions = { readonly withKeys: boolean; readonly nameOf: Labeller; readonly views: StepViews };
+
+function printTimeline(
+  out: Output,
+  run: Run,
+  steps: readonly RunStep[],
+  { withKeys, nameOf, views }: TimelineOptions,
+): void {
   // A fork reuses steps of an earlier run, so its first step can have started before the fork was created.
   const from = Math.min(run.createdAt, steps[0]?.startedAt ?? Infinity);
   const to = Math.max(run.endedAt ?? Date.now(), from + 1);
@@ -173,7 +174,7 @@ function printTimeline(out: Output, run: Run, steps: readonly RunStep[], withKey
       bar,
       formatDuration(endedAt - startedAt),
       ...(step.usage ? usageCells(step.usage) : hasUsage ? ["", ""] : []),
-      stepResult(step, nameOf),
+      stepResult(step, nameOf, views),
     ];
   });
   for (const step of steps) out.item(stepItem(step));

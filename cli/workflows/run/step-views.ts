@@ -3,6 +3,7 @@ import type { Runs } from "../../../shared/workflows/client/types.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import type { Target } from "../../core/connection/target.ts";
+import type { Exit } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 
 export type RunContext = {
@@ -40,7 +41,10 @@ export type StepViews = {
   readonly hint: (run: Run) => string | undefined;
 };
 
-export let stepViews: StepViews = {
+/** Returns `undefined` for a run that is not the application's own. */
+export type FollowRun = (context: RunContext, run: Run, runId: string, verbose: boolean) => Promise<Exit> | undefined;
+
+export const NO_STEP_VIEWS: StepViews = {
   summary: () => undefined,
   describer: () => () => [],
   question: () => "",
@@ -50,7 +54,3 @@ export let stepViews: StepViews = {
   waits: async () => [],
   hint: () => undefined,
 };
-
-export function setStepViews(views: StepViews): void {
-  stepViews = views;
-}

@@ -22,7 +22,6 @@ import { formatChecklist } from "./checklist/format.ts";
 import { editInEditor } from "./editor.ts";
 import { planStagesReader } from "./stages.ts";
 import { liveTable, printBoard } from "./table.ts";
-import "../progress/step-views.ts";
 
 type Context = RunContext & { readonly session: Session };
 type Question = { readonly item: Approval; readonly task?: BoardTask };

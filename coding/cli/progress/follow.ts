@@ -16,7 +16,7 @@ import { handleKey } from "./keys.ts";
 import { keysLine } from "./lines.ts";
 import { StagePrinter, layoutOf } from "./printer.ts";
 import { Screen } from "./screen.ts";
-import "./step-views.ts";
+import { STEP_VIEWS } from "./step-views.ts";
 
 type Context = RunContext & { readonly session: Session };
 
@@ -87,7 +87,7 @@ async function questionHandler(context: Context, runId: string): Promise<(state:
     const full = read?.steps.find(({ key }) => key === step.key);
     if (read !== undefined && full === undefined) return;
     if (askQuestions === undefined || full === undefined || !takesKey(full))
-      out.lines(...(await reportLines(context, runId, full)), ...waitingLines(runId, full ?? step));
+      out.lines(...(await reportLines(context, runId, full)), ...waitingLines(runId, full ?? step, STEP_VIEWS));
   };
 
   return async ({ run, steps }) => {

@@ -1,4 +1,4 @@
-/** Describes the steps and questions of coding tasks. Importing this file makes the commands that show a run use it. */
+/** Describes the steps and questions of coding tasks. */
 import { z } from "zod";
 import { describeChange } from "../../contract/change-summary.ts";
 import { checkFact } from "../../contract/evidence-text.ts";
@@ -9,7 +9,7 @@ import { PLAN_WORKFLOW } from "../../contract/plan.ts";
 import { changeTextIn, questionIn, questionSummary } from "../../contract/question.ts";
 import { indented, oneLine } from "../../../cli/core/output/text.ts";
 import { colourDiff } from "../../../cli/core/output/diff.ts";
-import { type RunContext, setStepViews } from "../../../cli/workflows/run/step-views.ts";
+import type { RunContext, StepViews } from "../../../cli/workflows/run/step-views.ts";
 import { readDiff } from "../commands/diff.ts";
 import { worktreeOpener } from "../task/hand-edit.ts";
 import { reportLines } from "./report-lines.ts";
@@ -72,7 +72,7 @@ function summary({ kind, result }: RunStep): string | undefined {
   return summaries[kind];
 }
 
-setStepViews({
+export const STEP_VIEWS: StepViews = {
   summary,
   describer: baseDescriber,
   question: (input) => questionSummary(questionIn(input)),
@@ -86,4 +86,4 @@ setStepViews({
   },
   waits: managerWaitLines,
   hint: ({ name, runId }) => (name === PLAN_WORKFLOW ? `See its tasks with: cotal run plan ${runId}` : undefined),
-});
+};

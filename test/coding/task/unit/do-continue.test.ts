@@ -4,7 +4,7 @@ import { reportEnd } from "../../../../coding/cli/commands/do.ts";
 import { conversationOf } from "../../../../coding/cli/task/conversation.ts";
 import { optionsOf } from "../../../../coding/cli/task/earlier.ts";
 import { stepDetail } from "../../../../cli/workflows/run/progress.ts";
-import { baseDescriber } from "../../../../coding/cli/progress/step-views.ts";
+import { STEP_VIEWS, baseDescriber } from "../../../../coding/cli/progress/step-views.ts";
 import { changeWith, stepsOf } from "../../support/changes.ts";
 
 test("the conversation has every speaker in order, and is marked if it is cut", () => {
@@ -47,7 +47,7 @@ test("progress states a step's tests, and the preparation and a failing base onc
     "Prepared: npm ci",
     "Tests before the change: FAILED (make)\n    1 failing",
   ]);
-  expect(steps.slice(1).map(stepDetail)).toEqual([
+  expect(steps.slice(1).map((step) => stepDetail(step, STEP_VIEWS))).toEqual([
     "tests FAILED before the change",
     "tests FLAKY; 1 file changed, +1 -0, on b",
   ]);

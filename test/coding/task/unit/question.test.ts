@@ -1,12 +1,12 @@
 /** What a checkpoint's question states, and how it is answered. */
 import { expect, test } from "vitest";
-import { waitingLines } from "../../../cli/workflows/run/progress.ts";
-import { menuOf } from "../../../cli/workflows/run/questions.ts";
-import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { describeChange } from "../../../coding/contract/change-summary.ts";
-import { questionSummary } from "../../../coding/contract/question.ts";
-import { CHANGE, changeWith, stepsOf } from "../../coding/support/changes.ts";
-import "../../../coding/cli/progress/step-views.ts";
+import { waitingLines } from "../../../../cli/workflows/run/progress.ts";
+import { menuOf } from "../../../../cli/workflows/run/questions.ts";
+import { approvalOf } from "../../../../services/workflow/effects/checkpoint.ts";
+import { describeChange } from "../../../../coding/contract/change-summary.ts";
+import { questionSummary } from "../../../../coding/contract/question.ts";
+import { CHANGE, changeWith, stepsOf } from "../../support/changes.ts";
+import { STEP_VIEWS } from "../../../../coding/cli/progress/step-views.ts";
 
 test("a change without evidence is described as in released versions", () => {
   expect(questionSummary({ prompt: "Land?", change: CHANGE })).toBe(`\n\n${describeChange(CHANGE)}`);
@@ -31,7 +31,7 @@ test("each choice has its own key, and the command that gives it", () => {
   const keys = (...choices: string[]) => [...menuOf({ choices, mayRemember: false }).keys()].join("");
   expect([keys("retry", "land anyway"), keys("skip", "redo", "revert")]).toEqual(["ransl", "1r3nsl"]);
   const input = { prompt: "Stuck", change: changeWith("flaky"), choices: ["retry", "land anyway"] };
-  const text = stepsOf({ kind: "checkpoint", input }).flatMap((step) => waitingLines("r", step));
+  const text = stepsOf({ kind: "checkpoint", input }).flatMap((step) => waitingLines("r", step, STEP_VIEWS));
   expect(text.join("\n")).toMatch(
     /Tests: FLAKY[^]*land anyway: cotal run answer r 0 --choice 'land anyway'\n {2}send a note: .*\n {2}stop: /,
   );
