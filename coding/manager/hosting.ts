@@ -1,50 +1,44 @@
 /** Opens the workspace of a manager that hosts agents, and implements the operations of `host-api.ts` in it. */
-import { resolve } from "node:path";
-import type { ManagerInfo } from "../../shared/agents/contract/manager-shapes.ts";
-import { defaultWorktreeRoot, visibleWorktreeRoot } from "../../shared/agents/programs/worktree-folder.ts";
-import { repositoryName } from "../../shared/workflows/contract/repository-names.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../shared/agents/sandbox/settings.ts";
 import { realPath } from "../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../shared/core/paths.ts";
-import type { ApplicationWorkspace } from "../../services/manager/extension.ts";
+import type { AddedHostApi } from "../../services/manager/host-api.ts";
 import type { HostedAgents } from "../../services/manager/host/agents.ts";
-import type { HostContext, HostSettings } from "../../services/manager/host/context.ts";
+import type { HostContext } from "../../services/manager/host/context.ts";
 import { SAMPLE_MS, repeatMaintenance } from "../../services/manager/host/maintenance.ts";
-import type { AddedHosting } from "../../services/manager/host/operations.ts";
+import type { AgentWorktrees } from "../../services/manager/host/worktrees.ts";
 import type { SharedState } from "../../services/manager/shared-state.ts";
 import { AssignmentHosting } from "./assignments/hosting.ts";
-import { offerSlots, queueWaits } from "./assignments/offer.ts";
+import { offerSlots } from "./assignments/offer.ts";
+import { queueWaits } from "./assignments/queue-waits.ts";
 import { withAssignments } from "./assignments/store.ts";
 import type { WorkspaceContext } from "./context.ts";
 import { type WorkspaceSettings, openWorkspace } from "./open.ts";
 import { workspaceOperations } from "./operations.ts";
-import { MAX_PROBLEMS } from "./processes/commands.ts";
 import type { CodingSettings } from "./settings.ts";
+import type { KnownProblems } from "./status.ts";
 import type { Telemetry } from "./telemetry.ts";
-import { rootProblems } from "./worktrees/checkouts.ts";
 import { agentWorktreesOf } from "./worktrees/for-agents.ts";
-import { hasUndecidedTeardown } from "./worktrees/resources/teardown-policy.ts";
 
-export function openHostedWorkspace(
-  host: HostContext,
-  settings: HostSettings & CodingSettings,
-  telemetry: Telemetry,
-): ApplicationWorkspace {
-  const opened = openWorkspace({
-    ...settings,
-    ...host,
-    repository: settings.repository,
-    telemetry,
-    ...worktreeRootsOf(settings),
-  });
-  const { worktrees } = opened;
-  const place = { ...host.place, forgeTokenFile: settings.forgeTokenFile };
-  const hostContext = { ...host, place, agentWorktrees: agentWorktreesOf(worktrees, opened.jobs) };
-  const context = { ...hostContext, ...opened, telemetry: { ...host.telemetry, ...telemetry } };
+export type HostingSettings = WorkspaceSettings & CodingSettings & { readonly telemetry: Telemetry };
+
+export type HostedWorkspace = {
+  readonly agentWorktrees: AgentWorktrees;
+  /** Recovers earlier work, and starts the background work. A remote manager has no `state`. */
+  readonly start: (agents: HostedAgents, state: SharedState | undefined) => Hosting;
+  readonly tearDown: () => Promise<void>;
+};
+
+export type Hosting = { readonly operations: AddedHostApi; readonly problems: () => Promise<KnownProblems> };
+
+export function openHostedWorkspace(host: HostContext, settings: HostingSettings): HostedWorkspace {
+  const opened = openWorkspace(settings);
+  const { worktrees, jobs } = opened;
+  const context = { ...host, ...opened, telemetry: { ...host.telemetry, ...settings.telemetry } };
   return {
-    context: hostContext,
-    watchAgents: (agents) => {
+    agentWorktrees: agentWorktreesOf(worktrees, jobs),
+    start: (agents, state) => {
       worktrees.hasAgent = (path) =>
         agents
           .all()
@@ -52,22 +46,10 @@ export function openHostedWorkspace(
             ({ record, process }) =>
               record.worktree?.path === path && (record.end === undefined || process !== undefined),
           );
+      return startHosting(context, agents, state && startAssignments(context, agents, state, settings));
     },
-    start: (agents, state) =>
-      startHosting(context, agents, state && startAssignments(context, agents, state, settings)),
     tearDown: () => tearDownAll(context),
   };
-}
-
-function worktreeRootsOf({
-  worktreeRoot,
-  homes,
-}: HostSettings): Pick<WorkspaceSettings, "worktreeRoot" | "visibleRoot"> {
-  if (worktreeRoot !== undefined) return { worktreeRoot };
-  if (homes === undefined)
-    return { worktreeRoot: defaultWorktreeRoot(process.env), visibleRoot: visibleWorktreeRoot(process.env) };
-  // Git and the agents run as other users, who cannot enter the manager's home.
-  return { worktreeRoot: resolve(homes, "../.worktrees") };
 }
 
 function startAssignments(
@@ -82,7 +64,7 @@ function startAssignments(
 }
 
 /** A remote manager has no `assignments`, because its runs never move. */
-function startHosting(context: WorkspaceContext, agents: HostedAgents, assignments?: AssignmentHosting): AddedHosting {
+function startHosting(context: WorkspaceContext, agents: HostedAgents, assignments?: AssignmentHosting): Hosting {
   void repeatMaintenance(context, SAMPLE_MS, async () => context.telemetry.sampleWaits(context.waits));
   const workspace = workspaceOperations(
     context,
@@ -91,7 +73,7 @@ function startHosting(context: WorkspaceContext, agents: HostedAgents, assignmen
     assignments && ((...step) => assignments.performStep(...step)),
   );
   return {
-    status: () => statusOf(context, assignments),
+    problems: () => problemsOf(context, assignments),
     operations: {
       ...workspace,
       offerSlots: (args) => offerSlots(context, agents, args),
@@ -111,25 +93,16 @@ function startHosting(context: WorkspaceContext, agents: HostedAgents, assignmen
   };
 }
 
-async function statusOf(
+async function problemsOf(
   { worktrees: { tools }, waits }: WorkspaceContext,
   assignments?: AssignmentHosting,
-): Promise<Partial<ManagerInfo>> {
-  const { remotes, teardowns, commands, clones } = tools;
-  const isolationProblems = (await clones?.problems()) ?? [];
-  const takeoverProblems = assignments?.problems() ?? [];
-  const problems = [...rootProblems(tools), ...teardowns.problems(), ...commands.problems()];
-  const { repository } = remotes.settings;
-  const forgeProblems = [...remotes.problems.values(), waits.forgeProblems()].flat();
-  const diskProblems = [...waits.disk().problems];
+): Promise<KnownProblems> {
+  const isolation = (await tools.clones?.problems()) ?? [];
   return {
-    ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
-    ...(hasUndecidedTeardown(tools) && { skipsTeardown: true }),
-    ...(repository !== undefined && { pushes: true, repository: repositoryName(repository) }),
-    ...(forgeProblems.length > 0 && { forgeProblems }),
-    ...(diskProblems.length > 0 && { diskProblems }),
-    ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
-    ...(isolationProblems.length > 0 && { isolationProblems }),
+    isolation,
+    takeover: assignments?.problems() ?? [],
+    teardown: tools.teardowns.problems(),
+    forge: [...tools.remotes.problems.values(), waits.forgeProblems()].flat(),
   };
 }
 

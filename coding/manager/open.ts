@@ -5,6 +5,7 @@ import type { AgentUsers } from "../../services/manager/host/users.ts";
 import { realPath } from "../../shared/agents/sandbox/mounts.ts";
 import type { Tools } from "./worktrees/checkouts.ts";
 import { createCommands } from "./processes/commands.ts";
+import { declaredCommands } from "./processes/declared-commands.ts";
 import type { Telemetry } from "./telemetry.ts";
 import { Remotes } from "./forge/remotes.ts";
 import type { ForgeSettings } from "./forge/settings.ts";
@@ -19,31 +20,28 @@ import { giveUp } from "./worktrees/resources/give-up.ts";
 import { Reservations } from "./worktrees/resources/reservations.ts";
 import { teardownPolicy } from "./worktrees/resources/teardown-policy.ts";
 import { Teardowns } from "./worktrees/resources/teardown.ts";
+import type { WorktreeRoots } from "./worktrees/root.ts";
 import { type SpareSettings, SpareFiles } from "./worktrees/spare-files.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "./processes/sandboxes.ts";
-import { commandFiles, installedCommandFile } from "../../shared/agents/files/command-files.ts";
 import { Clones } from "./isolation/clones.ts";
 import type { ReadVariables } from "../../services/manager/variables.ts";
 
-export type WorkspaceSettings = ForgeSettings & {
-  readonly data: string;
-  readonly workspace: string;
-  readonly personas: string;
-  /** The directory for worktrees. */
-  readonly worktreeRoot: string;
-  /** Replaces it for some projects, unless the user chose it. See `worktrees/location.ts`. */
-  readonly visibleRoot?: string | undefined;
-  readonly acceptedGitSettings?: string | undefined;
-  readonly isolation?: "all" | "untrusted" | undefined;
-  readonly minFreeMib?: number | undefined;
-  readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
-  readonly users: AgentUsers | undefined;
-  readonly variables: ReadVariables;
-  readonly closing: AbortSignal;
-  readonly log: Log;
-  readonly telemetry?: Telemetry;
-};
+export type WorkspaceSettings = ForgeSettings &
+  WorktreeRoots & {
+    readonly data: string;
+    readonly workspace: string;
+    readonly personas: string;
+    readonly acceptedGitSettings?: string | undefined;
+    readonly isolation?: "all" | "untrusted" | undefined;
+    readonly minFreeMib?: number | undefined;
+    readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
+    readonly users: AgentUsers | undefined;
+    readonly variables: ReadVariables;
+    readonly closing: AbortSignal;
+    readonly log: Log;
+    readonly telemetry?: Telemetry;
+  };
 
 export function openWorkspace(settings: WorkspaceSettings): {
   readonly worktrees: Worktrees;
@@ -56,12 +54,7 @@ export function openWorkspace(settings: WorkspaceSettings): {
   const recent = new RecentReads();
   const runProcess = processRunner(join(data, "processes"), settings);
   const run = recent.watching(withSandboxes(runProcess, settings, records, copies));
-  const commands = createCommands(
-    commandFiles(settings, users !== undefined),
-    run,
-    (name) => installedCommandFile(data, name),
-    variables,
-  );
+  const commands = createCommands(declaredCommands(settings), run, variables);
   const root = realPath(settings.worktreeRoot);
   const visibleRoot = settings.visibleRoot && realPath(settings.visibleRoot);
   const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);

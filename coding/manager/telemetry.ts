@@ -2,7 +2,8 @@
 import type { RequestResult } from "../forge/http.ts";
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import type { Step } from "./host-api.ts";
-import { WAIT_REASONS, type Waits } from "./waits/waits.ts";
+import { WAIT_REASONS } from "./waits/reasons.ts";
+import type { Waits } from "./waits/waits.ts";
 
 export type Telemetry = {
   readonly sampleStranded: (tasks: number) => void;

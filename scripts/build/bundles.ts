@@ -76,12 +76,12 @@ export const servicePrograms = (): string[] => [
   ...globSync("services/**/main.ts", { cwd: ROOT }),
 ];
 
-/** Bundles programs with their dependencies, in chunks that they share. Returns the bundled files. */
+/** Bundles programs with their dependencies, in chunks that they share. */
 export async function bundleServices(
   dir: string,
   files: readonly string[] = servicePrograms(),
   loader: Loader = "program",
-): Promise<string[]> {
+): Promise<RolldownOutput> {
   const bundle = await build({
     ...COMMON,
     input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
@@ -95,7 +95,7 @@ export async function bundleServices(
     },
   });
   await writeLoaders(dir, bundle, loader);
-  return inputFiles(bundle);
+  return bundle;
 }
 
 /** For each entry point of a bundle, writes the file that Node starts. */

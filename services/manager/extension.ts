@@ -5,12 +5,17 @@ import type { HostApi } from "./host-api.ts";
 import type { HostedAgents } from "./host/agents.ts";
 import { type HostContext, type HostSettings, hostContext } from "./host/context.ts";
 import type { AddedHosting } from "./host/operations.ts";
+import { type ApplicationOperations, OperationTable } from "./operation-table.ts";
 import type { RoutingContext } from "./routing/access.ts";
 import type { RunManagers } from "./routing/run-managers.ts";
 import type { SharedState } from "./shared-state.ts";
 
-/** `metrics` is undefined for a manager that nothing scrapes. */
-export type ManagerApplication = (metrics: Metrics | undefined) => (space: string) => SpaceApplication;
+export type ManagerApplication = {
+  /** What it adds to the operations of `host-api.ts`. */
+  readonly operations: ApplicationOperations;
+  /** `metrics` is undefined for a manager that nothing scrapes. */
+  readonly open: (metrics: Metrics | undefined) => (space: string) => SpaceApplication;
+};
 
 /** `settings` also has the values of the application's own settings. */
 export type SpaceApplication = {
@@ -31,24 +36,24 @@ export type ApplicationRouting = {
 export type ApplicationWorkspace = {
   /** The host's context, with the application's worktrees. */
   readonly context: HostContext;
-  readonly watchAgents: (agents: HostedAgents) => void;
   /** Starts its background work. A remote manager has no `state`. */
   readonly start: (agents: HostedAgents, state?: SharedState) => AddedHosting | undefined;
   /** For a manager that is being retired. */
   readonly tearDown: () => Promise<void>;
 };
 
+export const operationTableOf = (application: ManagerApplication | undefined): OperationTable =>
+  new OperationTable(application?.operations);
+
 export function openHost(
   application: SpaceApplication | undefined,
   ...[settings, rest]: Parameters<typeof hostContext>
 ): ApplicationWorkspace {
   const context = hostContext(settings, rest);
-  const ignore = (): undefined => undefined;
   return (
     application?.openWorkspace(context, settings) ?? {
       context,
-      watchAgents: ignore,
-      start: ignore,
+      start: () => undefined,
       tearDown: async () => undefined,
     }
   );

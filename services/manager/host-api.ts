@@ -7,7 +7,6 @@
 import { z } from "zod";
 import { SteerAnswer, SteerArgs } from "../../shared/agents/contract/activity.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
@@ -68,7 +67,7 @@ const TURN = [
 ] as const;
 
 /** The argument and result schemas of each operation. `by` says who asked for it. */
-const OPERATIONS = {
+export const CORE_OPERATIONS = {
   /**
    * Asks whether this manager could take a spawn, and throws if it cannot run the persona. `hasRun` says whether it has
    * other agents of the same workflow run.
@@ -123,42 +122,12 @@ const OPERATIONS = {
   ...AGENT_OPERATIONS,
 } as const;
 
-type Declaration = readonly [args: z.ZodType, result: z.ZodType, waits?: typeof WAITS | undefined];
-
-/** The application's operations. It declares them by merging, and passes them to `addOperations`. */
+/** The application's operations. It declares them by merging, and lists them in its `ManagerApplication`. */
 export interface AddedOperations {}
 
-type Operations = typeof OPERATIONS & AddedOperations;
+type Operations = typeof CORE_OPERATIONS & AddedOperations;
 export type Operation = keyof Operations;
 export type HostArgs<N extends Operation> = z.infer<Operations[N][0]>;
 export type HostResult<N extends Operation> = z.infer<Operations[N][1]>;
 export type HostApi = { readonly [N in Operation]: (args: HostArgs<N>) => Promise<HostResult<N>> | HostResult<N> };
 export type AddedHostApi = Pick<HostApi, keyof AddedOperations>;
-
-const declarations: Record<string, Declaration> = { ...OPERATIONS };
-/** What a manager that runs no agents answers to added operations. It refuses the others. */
-export const ADDED_ANSWERS_WITHOUT_EXECUTION: Partial<AddedHostApi> = {};
-
-export function addOperations(added: AddedOperations, withoutExecution: Partial<AddedHostApi>): void {
-  Object.assign(declarations, added);
-  Object.assign(ADDED_ANSWERS_WITHOUT_EXECUTION, withoutExecution);
-}
-
-export const operationNames = (): Operation[] => Object.keys(declarations) as Operation[];
-
-const declarationOf = (name: Operation): Declaration => declarations[name] as Declaration;
-
-export const mayWait = (name: Operation): boolean => declarationOf(name)[2] === WAITS;
-
-/** Validates a request from another manager (the `peer` command) and passes it to `run`. */
-export async function runHostOperation(
-  run: <N extends Operation>(name: N, args: HostArgs<N>) => unknown,
-  { operation, args }: z.infer<typeof shape.PeerArgs>,
-): Promise<z.infer<typeof shape.PeerAnswer>> {
-  const name = operationNames().find((known) => known === operation);
-  if (name === undefined) throw notExecuted(ErrorCode.Unimplemented, "unknown operation", "upgrade this manager");
-  return { result: await run(name, declarationOf(name)[0].parse(args) as HostArgs<Operation>) };
-}
-
-export const parseHostResult = <N extends Operation>(name: N, result: unknown): HostResult<N> =>
-  declarationOf(name)[1].parse(result) as HostResult<N>;

@@ -12,7 +12,7 @@ import { APPLICATION } from "./application.ts";
 void runSpaceDaemon("manager", managerConfig, (context) => {
   if (context.values.retire) return retireAndExit(context);
   const telemetry = managerTelemetry(context);
-  const application = APPLICATION?.(context.metrics);
+  const application = APPLICATION?.open(context.metrics);
   const tracing = exportTraces("manager", context);
   const directories = new Set<string>();
   const stopRunners = () => Promise.all([...directories].map(stopUnadoptedRunners));

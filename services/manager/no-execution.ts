@@ -1,7 +1,8 @@
 /** A manager that runs no agents (§9). It reads no persona file, resolves no path and starts nothing. */
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import type { HandlerTable } from "../../shared/endpoints/server/handlers.ts";
-import { ADDED_ANSWERS_WITHOUT_EXECUTION, type HostApi, type Operation, operationNames } from "./host-api.ts";
+import type { HostApi, Operation } from "./host-api.ts";
+import type { OperationTable } from "./operation-table.ts";
 
 const NO_EXECUTION = "ai.cotal.manager.no-execution";
 
@@ -15,15 +16,15 @@ export function refuseExecution(): never {
   });
 }
 
-export function operationsWithoutExecution(instanceId: string): HostApi {
-  const refusals = Object.fromEntries(operationNames().map((name) => [name, refuseExecution]));
+export function operationsWithoutExecution(table: OperationTable, instanceId: string): HostApi {
+  const refusals = Object.fromEntries(table.names.map((name) => [name, refuseExecution]));
   return {
     ...(refusals as Record<Operation, () => never>),
     find: () => null,
     list: () => [],
     erase: () => ({ agents: [], approvals: [], removed: { transcriptEntries: 0, agentFiles: 0 }, remaining: [] }),
     personas: () => [],
-    ...ADDED_ANSWERS_WITHOUT_EXECUTION,
+    ...table.addedWithoutExecution,
     status: () => ({ instanceId, execution: "none", capacity: 0, agents: 0, states: {}, brokenPersonas: 0 }),
   };
 }

@@ -18,6 +18,7 @@ import { createLiveness } from "../../shared/daemon/liveness.ts";
 import { regrantAgent } from "../../shared/daemon/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
+import { OPERATION_TABLE } from "./application.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
 import { attachOperation } from "./attach/sessions.ts";
@@ -64,7 +65,7 @@ export async function openSpace(
   const { settings, runsAgents, instance, transport, services } = joined;
   const ownRouting: RoutingContext = {
     ...services,
-    fleet: createFleet(services, () => local, transport),
+    fleet: createFleet(services, () => local, transport, OPERATION_TABLE),
     authorities: authorityClient(callOn(transport)),
     regrant: regrantAgent(callOn(transport)),
     variables: spaceVariables(settings),
@@ -77,7 +78,7 @@ export async function openSpace(
   // This manager's own operations. `fleet` calls them directly, and reaches other managers by request.
   const operations = runsAgents
     ? startHosting(scope, joined, routing, sessions, ofProcess)
-    : operationsWithoutExecution(services.executor.instanceId);
+    : operationsWithoutExecution(OPERATION_TABLE, services.executor.instanceId);
   const local: HostApi = added?.wrapOperations(operations) ?? operations;
   void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   added?.start();
@@ -124,13 +125,13 @@ function startHosting(
   sessions: SessionGrants,
   { telemetry, application, shutdown }: Process,
 ): HostApi {
-  const { context, watchAgents, start } = openHost(application, settings, {
+  const { context, start } = openHost(application, settings, {
     ...services,
     telemetry,
     identities: { ...services.identities, enrol: (args) => enrolWithinQuota(routing, args) },
     despawnChildren: (parent) => despawnChildren(routing, parent),
   });
-  const agents = hostAgents(context, watchAgents);
+  const agents = hostAgents(context);
   const added = start(agents, services.state);
   const { attach, closed } = attachOperation(
     (login) => scope.connectForTask("attach", login, login.reconnect),

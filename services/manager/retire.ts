@@ -51,7 +51,7 @@ export function retireAndExit({ values, end }: Context<ManagerSettings>): (scope
 async function retireSpace(scope: SpaceScope, settingsTemplate: ManagerSettings): Promise<void> {
   const { settings, services } = await joinSpace(scope, settingsTemplate);
   // Children on other managers are not despawned here. Those managers remove them at their next identity check.
-  const { context, tearDown } = openHost(APPLICATION?.(undefined)(scope.space), settings, {
+  const { context, tearDown } = openHost(APPLICATION?.open(undefined)(scope.space), settings, {
     ...services,
     telemetry: NO_TELEMETRY,
     despawnChildren: async () => undefined,

@@ -34,8 +34,11 @@ export type WorkflowApplication = {
   /** What lists show of a new run, from its input. */
   readonly describeRun: (input: unknown) => Pick<RunRow, "task" | "subject">;
   /** What follows a checkpoint's prompt, from the step's input. */
-  readonly describeQuestion: (input: unknown) => string;
+  readonly describeQuestion: (input: unknown) => Promise<string>;
   /** May add to a run's end, before it is stored. */
-  readonly completeEnd: (row: RunRow, end: RunEnd, entries: readonly JournalEntry[]) => RunEnd;
+  readonly completeEnd: (row: RunRow, end: RunEnd, entries: readonly JournalEntry[]) => Promise<RunEnd>;
   readonly metrics: (metrics: Metrics) => (space: string) => RunMetrics;
 };
+
+export const managerStepsOf = (application: WorkflowApplication | undefined): ReadonlyMap<string, ManagerStep> =>
+  new Map(Object.entries<ManagerStep>(application?.steps ?? {}));

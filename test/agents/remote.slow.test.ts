@@ -13,6 +13,7 @@ import {
 } from "../../cli/agents/manager/registration.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { claimInstance } from "../../services/manager/instance.ts";
+import { OPERATION_TABLE } from "../../services/manager/application.ts";
 import { operationsWithoutExecution } from "../../services/manager/no-execution.ts";
 import { relayOn } from "../../services/manager/remote/hosting.ts";
 import { Link } from "../../services/manager/remote/link.ts";
@@ -339,7 +340,7 @@ test("W131M.05 W131M.06 W131M.07 W131M.10 another owner, and a manager of theirs
     onProblem: () => undefined,
     onConnection: (connection, registration) =>
       servePeers(connection, "main", registration, {
-        ...operationsWithoutExecution(registration.instanceId),
+        ...operationsWithoutExecution(OPERATION_TABLE, registration.instanceId),
         offer: () => ({ freeSlots: 1, hasRun: false }),
         find: ({ agentId }) => ({ agentId, info: { ...resident, owner, name: "one" } }),
         launch: (goal) => {

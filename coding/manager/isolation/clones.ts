@@ -22,18 +22,13 @@ import { commonDirectory } from "../../../services/manager/sandbox/repository.ts
 import type { Worktree } from "../../../services/manager/host/worktrees.ts";
 import { type Git, gitProgram, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
-import { cloneIdOf, closeToTasks, createSharedFolder, giveToClone, restrictToClone } from "./ownership.ts";
+import { createSharedFolder } from "./change-ownership.ts";
+import { firewallProblems, lacksFirewall } from "./firewall.ts";
+import { cloneIdOf, closeToTasks, giveToClone, restrictToClone } from "./ownership.ts";
 import type { Problem } from "../forge/remotes.ts";
 import { workspaceInspector } from "./inspect.ts";
 
 const SCRIPTS = "coding/manager/isolation/scripts";
-const NO_FIREWALL: Problem = {
-  message: "its firewall rules could not be loaded, so tasks can reach Prometheus and other managers",
-  next: "read the start of its log; it needs the capability NET_ADMIN and a kernel with nftables",
-};
-
-/** The variable comes from the container's `start-manager.sh`. */
-const lacksFirewall = (): boolean => process.env["TASK_FIREWALL_FAILED"] !== undefined;
 
 type Checkout = Pick<Worktree, "repository" | "path"> & Pick<WorktreeRecord, "untrusted">;
 type Settings = {
@@ -65,7 +60,7 @@ export class Clones {
 
   /** Returns what `cotal doctor` reports. */
   async problems(): Promise<Problem[]> {
-    return [...(await this.#inspect()), ...(lacksFirewall() ? [NO_FIREWALL] : [])];
+    return [...(await this.#inspect()), ...firewallProblems()];
   }
 
   /** Whether a checkout of a task must be a clone. */

@@ -5,42 +5,24 @@
  * 1. A clone's directory belongs to root, and only its group can enter it. So no task can open it to others, rename it or
  *    replace it, whatever the modes of the files inside.
  * 2. Nothing in the workspace is writable by everyone when a clone is created.
- * 3. Owners and modes change only through a descriptor that was opened without following any link.
+ * 3. Owners and modes change only through a descriptor that was opened without following any link. See `change-ownership.ts`.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  type Stats,
-  closeSync,
-  constants,
-  fchmodSync,
-  fchownSync,
-  fstatSync,
-  lstatSync,
-  mkdirSync,
-  openSync,
-  readlinkSync,
-} from "node:fs";
+import { type Stats, constants, lstatSync } from "node:fs";
 import { resolve } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { setImmediate } from "node:timers/promises";
 import { upwards } from "../../setup/files.ts";
-import { ErrorCode, notExecuted, systemCode } from "../../../shared/core/contract/errors.ts";
+import { systemCode } from "../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { CLONE_IDS, WORKSPACE_ID, WORKSPACE_UIDS, isInRange } from "../../../services/manager/user-ids.ts";
 import { splitFields } from "../processes/git-output.ts";
+import { type Ownership, cannotIsolate, changeOwnership } from "./change-ownership.ts";
 
-type Ownership = Pick<Stats, "uid" | "gid" | "mode">;
-
-/** With the sticky bit, but without setuid and setgid. */
-const PERMISSION_BITS = 0o1777;
 const FILES_PER_TICK = 500;
-const OPEN_ITSELF = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const SKIP_CLONES = ["-uid", "0", "-gid", `+${CLONE_IDS.first - 1}`, "-gid", `-${CLONE_IDS.last + 1}`, "-prune", "-o"];
-
-const cannotIsolate = (problem: string, next: string): Error =>
-  notExecuted(ErrorCode.FailedPrecondition, `cannot isolate the task: ${problem}`, next);
 
 /** Returns the id of the clone that contains a path. It looks from the outside in, because a task can make links inside. */
 export function cloneIdOf(path: string): number | undefined {
@@ -51,14 +33,8 @@ export function cloneIdOf(path: string): number | undefined {
   return undefined;
 }
 
-/** Makes a directory in which the workspace's group can create entries, but cannot move those of root. */
-export function createSharedFolder(path: string): void {
-  mkdirSync(path, { recursive: true });
-  change(Buffer.from(path), () => ({ uid: 0, gid: WORKSPACE_ID, mode: 0o1775 }));
-}
-
 export function restrictToClone(directory: string, id: number): void {
-  change(Buffer.from(directory), () => ({ uid: 0, gid: id, mode: 0o770 }));
+  changeOwnership(Buffer.from(directory), () => ({ uid: 0, gid: id, mode: 0o770 }));
 }
 
 /** Leaves to the workspace's group what everyone could write below a directory. */
@@ -92,32 +68,10 @@ async function changeAll(root: string, selection: string[], wanted: (stats: Stat
   for (const [index, path] of splitFields(listing.toString("latin1")).entries()) {
     if (index % FILES_PER_TICK === 0) await setImmediate();
     try {
-      change(Buffer.from(path, "latin1"), wanted);
+      changeOwnership(Buffer.from(path, "latin1"), wanted);
     } catch (thrown) {
       // Nobody can write what is gone, or is mounted read-only.
       if (systemCode(thrown) !== "ENOENT" && systemCode(thrown) !== "EROFS") throw thrown;
     }
-  }
-}
-
-const isSame = (a: Ownership, b: Ownership): boolean =>
-  a.uid === b.uid && a.gid === b.gid && (a.mode & PERMISSION_BITS) === (b.mode & PERMISSION_BITS);
-
-function change(path: Buffer, wanted: (stats: Stats) => Ownership): void {
-  const file = openSync(path, OPEN_ITSELF);
-  try {
-    if (!readlinkSync(`/proc/self/fd/${file}`, "buffer").equals(path))
-      throw cannotIsolate(`${path.toString()} is reached through a link`, "remove the link, and repeat the step");
-    const before = fstatSync(file);
-    const { uid, gid, mode } = wanted(before);
-    if (isSame(before, { uid, gid, mode })) return;
-    // Without the capability FOWNER, root can change the mode only of its own files.
-    fchownSync(file, 0, gid);
-    fchmodSync(file, mode & PERMISSION_BITS);
-    fchownSync(file, uid, gid);
-    if (!isSame(fstatSync(file), { uid, gid, mode }))
-      throw cannotIsolate(`the file system of ${path.toString()} ignores owners or modes`, "use a Docker volume");
-  } finally {
-    closeSync(file);
   }
 }

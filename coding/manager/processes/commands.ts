@@ -1,14 +1,9 @@
-/** Finds and runs the `commands` of `cotal.yaml`. The file is read at each use, and never from a worktree. */
-import { existsSync } from "node:fs";
-import { isAbsolute } from "node:path";
+/** Runs the `commands` of `cotal.yaml`. */
 import pLimit from "p-limit";
 import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
-import { readTeamCommands } from "../../../shared/agents/files/team-file.ts";
-import type { ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { ExecResult } from "../../contract/workspace.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { isOnPath } from "../../../shared/agents/programs/find.ts";
-import { keepStart } from "../../../shared/core/contract/shorten.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { DeclaredCommands } from "./declared-commands.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { type OutputTail, endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
@@ -17,8 +12,6 @@ import type { ReadVariables } from "../../../services/manager/variables.ts";
 const DEFAULT_TIMEOUT_MS = 1_800_000;
 /** Further commands wait, and their timeouts begin when they start. */
 const CONCURRENCY = 16;
-/** As many as a manager's status may have. */
-export const MAX_PROBLEMS = 20;
 const KEPT_BYTES = 64 * 1024;
 /** Both streams must fit in the result of a goal. */
 const KEPT_JSON_BYTES = 100 * 1024;
@@ -33,68 +26,16 @@ export type CommandOptions = Pick<
   readonly keepBytes?: number;
 };
 
-type Problem = NonNullable<ManagerInfo["commandProblems"]>[number];
-
-export type Commands = {
-  readonly find: (name: string) => TeamCommand | undefined;
-  /** Throws `not-found`. */
-  readonly require: (name: string) => TeamCommand;
-  /** Finds invalid files, and programs and variables that the manager lacks. */
-  readonly problems: () => Problem[];
+export type Commands = DeclaredCommands & {
   readonly run: (command: TeamCommand, cwd: string, options?: CommandOptions) => Promise<ExecResult>;
 };
 
-/** If several of the `files` have a command of the same name, the first one wins. `ownFile` is read last. */
-export function createCommands(
-  files: readonly string[],
-  runProcess: RunProcess,
-  ownFile: (name: string) => string,
-  variables: ReadVariables,
-): Commands {
+export function createCommands(declared: DeclaredCommands, runProcess: RunProcess, variables: ReadVariables): Commands {
   const limit = pLimit(CONCURRENCY);
-  const read = (...more: string[]): [string, TeamCommand][] =>
-    [...files, ...more].filter(existsSync).flatMap((file) => [...readTeamCommands(file)]);
-  const find: Commands["find"] = (name) => read(ownFile(name)).find(([known]) => known === name)?.[1];
   return {
-    find,
-    require: (name) => {
-      const command = find(name);
-      if (command !== undefined) return command;
-      const known = read().map(([each]) => each);
-      const next = `add it under commands in ${files.at(-1)}${known.length > 0 ? `, or use ${known.join(", ")}` : ""}`;
-      throw notExecuted(ErrorCode.NotFound, `no command is named ${name}`, next);
-    },
-    problems: () => {
-      try {
-        return [...new Map(read().toReversed())]
-          .flatMap(([name, command]) => problemsOf(variables, name, command))
-          .slice(0, MAX_PROBLEMS);
-      } catch (thrown) {
-        return [problem(`no command can run: ${toCotalError(thrown).message}`, "correct the file")];
-      }
-    },
+    ...declared,
     run: (command, cwd, options = {}) => limit(() => run(runProcess, variables, command, cwd, options)),
   };
-}
-
-const problem = (message: string, next: string): Problem => ({ message: keepStart(message, 1000), next });
-
-function problemsOf(
-  variables: ReadVariables,
-  name: string,
-  { command: [file = ""], env: names = [] }: TeamCommand,
-): Problem[] {
-  const env = workspaceEnvironment(variables, names);
-  // A relative path may exist only in a worktree.
-  const isMissing = (isAbsolute(file) || !file.includes("/")) && !isOnPath(file, env);
-  return [
-    ...(isMissing ? [problem(`${name}: ${file} was not found`, "install it where the manager runs")] : []),
-    ...names
-      .filter((variable) => env[variable] === undefined)
-      .map((unset) =>
-        problem(`${name}: ${unset} is not set in the manager's environment`, "set it and restart the space"),
-      ),
-  ];
 }
 
 async function run(

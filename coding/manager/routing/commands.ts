@@ -28,9 +28,8 @@ import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient } from "../../../services/manager/errors.ts";
 import type { HostResult } from "../../../services/manager/host-api.ts";
-import { isNoExecution, refuseExecution } from "../../../services/manager/no-execution.ts";
-import { actsForAgent, assertReviewer } from "../../../services/manager/routing/access.ts";
-import type { Gathered } from "../../../services/manager/routing/fleet.ts";
+import { refuseExecution } from "../../../services/manager/no-execution.ts";
+import { assertReviewer } from "../../../services/manager/routing/access.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "../../../services/manager/routing/goals.ts";
 import {
   type Placed,
@@ -55,6 +54,7 @@ import {
 import type { Assignment } from "../assignments/rows.ts";
 import { strandedWaits } from "../assignments/watch.ts";
 import { noWorktreeError, type JobOutcome, type JobRequest, type Step, worktreeOf } from "../host-api.ts";
+import { assertMayWatch, assertNotAgent, gatherProgress, listWorktrees, relevant } from "./reads.ts";
 import type { TaskRouting } from "./context.ts";
 
 const PREFERENCE: readonly HostResult<"offerJob">[] = ["has-worktree", "has-run", "able"];
@@ -103,19 +103,8 @@ export function workspaceHandlers(context: TaskRouting): HandlerTable {
     progress: (args, { caller }) => readProgress(context, caller, args),
     reserve: (args, action) => action.waitFor(reserve(context, args, action)),
     "move-tasks": ({ manager }, { caller }) => moveTasks(context, caller, manager),
-    worktrees: async ({ sizes }, { caller: { principal } }) => {
-      const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner, sizes }, principal);
-      const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);
-      const missing = await missingHolders(
-        context,
-        principal.owner,
-        answers.map(({ manager }) => manager),
-      );
-      return {
-        worktrees,
-        unreachable: [...new Set([...relevant(failures).map(({ manager }) => manager), ...missing])],
-      };
-    },
+    worktrees: ({ sizes }, { caller }) =>
+      listWorktrees(context, caller, sizes, (answering) => missingHolders(context, caller.principal.owner, answering)),
     "worktree-remove": async (ref, { caller }) => {
       await assertNotAgent(context, caller, "remove a worktree");
       const { owner } = caller.principal;
@@ -134,35 +123,14 @@ export function workspaceHandlers(context: TaskRouting): HandlerTable {
   });
 }
 
-/** Leaves out the managers that have no workspace, or are too old to know these operations. */
-const relevant = (failures: Gathered<unknown>["failures"]): Gathered<unknown>["failures"] =>
-  failures.filter(({ error }) => !isNoExecution(error) && error.code !== ErrorCode.Unimplemented);
-
-async function assertNotAgent(context: TaskRouting, caller: Caller, what: string): Promise<void> {
-  if (!(await actsForAgent(context, caller))) return;
-  throw notExecuted(
-    ErrorCode.PermissionDenied,
-    `a managed agent, or a run that one started, cannot ${what}`,
-    "ask its owner",
-  );
-}
-
 async function readProgress(context: TaskRouting, caller: Caller, args: ProgressArgs): Promise<WorktreeProgress> {
-  await assertNotAgent(context, caller, "watch the worktrees of a run");
+  await assertMayWatch(context, caller);
   const { owner } = caller.principal;
   const assignment = await context.state.assignments.ofRun(owner, args.run);
   // A request to a frozen manager would take longer than the caller waits.
   if (assignment !== undefined && args.diffOf === undefined && context.silentSince.has(assignment.location.manager))
     return { tests: [], waits: await strandedWaits(context, owner, assignment.group) };
-  const only = canMove(assignment) ? assignment.location.manager : undefined;
-  const { answers, failures } = await context.fleet.gather("progress", { ...args, owner }, { owner, only });
-  const diff = answers.find(({ result }) => result.diff !== undefined)?.result.diff;
-  if (args.diffOf !== undefined && diff === undefined)
-    throw relevant(failures)[0]?.error ?? noWorktreeError({ worktree: args.diffOf, run: args.run });
-  const tests = answers.flatMap(({ result }) => result.tests);
-  // A run is in the queue of every manager that could take it.
-  const byMessage = new Map(answers.flatMap(({ result }) => result.waits ?? []).map((wait) => [wait.message, wait]));
-  return { tests, ...(diff && { diff }), ...(byMessage.size > 0 && { waits: [...byMessage.values()] }) };
+  return gatherProgress(context, caller, args, canMove(assignment) ? assignment.location.manager : undefined);
 }
 
 /** The fork joins the group of the original run, so that they move together. */

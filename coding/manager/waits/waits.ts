@@ -18,6 +18,7 @@ import { type DiskSettings, type DiskUse, measureDisk } from "./disk.ts";
 import { isTokenFailure, tokenFileOf, tokenVersion } from "./token.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { isOutage, isRateLimit, withOutageCode } from "./outage.ts";
+import type { WaitReason } from "./reasons.ts";
 import { SetupError, outageOf } from "./registry.ts";
 import type { CheckoutOwner } from "../worktrees/records.ts";
 import type { JobRequest } from "../host-api.ts";
@@ -32,8 +33,6 @@ const OUTAGE_BACKOFF = { baseMs: pollInterval(1000), capMs: pollInterval(30_000)
 /** How long one setup or test run waits for a package registry. */
 const REGISTRY_WAIT_MS = pollInterval(1_800_000);
 
-export const WAIT_REASONS = ["token", "disk", "forge", "registry"] as const;
-export type WaitReason = (typeof WAIT_REASONS)[number];
 type Obstacle = Problem & { readonly reason: WaitReason };
 type Waiter = Pick<JobRequest, "owner" | "runActor">;
 type Wait = Obstacle & Waiter;

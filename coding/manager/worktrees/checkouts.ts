@@ -2,7 +2,6 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { CHECKOUT_FILE, scratchOf } from "../../../shared/agents/programs/worktree-folder.ts";
-import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import { shellScript } from "../../../shared/core/scripts.ts";
 import { commonDirectory, ownGitDirectory } from "../../../services/manager/sandbox/repository.ts";
@@ -13,6 +12,7 @@ import type { StatusEntry } from "../processes/git-output.ts";
 import { type Git, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import type { Remotes } from "../forge/remotes.ts";
 import type { Shell } from "../../setup/shell.ts";
+import { CHOOSE_ROOT } from "./root.ts";
 import type { WorktreeRecord } from "./records.ts";
 import type { Reservations } from "./resources/reservations.ts";
 import type { Teardowns } from "./resources/teardown.ts";
@@ -45,21 +45,8 @@ export type Tools = {
   readonly waits: Waits;
 };
 
-const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";
-
 /** In a worktree's Git directory, these show an unfinished merge or the like, which a reset ends. */
 const OPERATION_FILES = ["MERGE_HEAD", "MERGE_MSG", "SQUASH_MSG", "CHERRY_PICK_HEAD", "REVERT_HEAD"];
-
-/** Returns what `cotal doctor` reports about the directory for worktrees. */
-export function rootProblems({ workspace, root }: Tools): { message: string; next: string }[] {
-  if (!existsSync(join(workspace, ".git")) || !isWithin(realPath(workspace), root)) return [];
-  return [
-    {
-      message: `worktrees are created inside the repository, in ${root}, so their tests cannot be confirmed`,
-      next: CHOOSE_ROOT,
-    },
-  ];
-}
 
 /** Returns the directory of a checkout that corresponds to the workspace, where commands run. */
 export function commandDirectory({ workspace }: Tools, { repository, path }: Checkout): string {

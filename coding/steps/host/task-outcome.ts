@@ -1,47 +1,10 @@
-/** Works out how a task of `cotal do` has ended, and counts its outcome, rounds and cost. */
-import { z } from "zod";
-import { isTaskRun } from "../../contract/task.ts";
-import { type StepOutline, mayBeDeclined, wasDeclined } from "../../contract/declined.ts";
+/** Tells a task that a person has declined from one that has failed. */
+import { mayBeDeclined, wasDeclined } from "../../contract/declined.ts";
 import { type JournalEntry, foldJournal } from "../../../shared/workflows/language/index.ts";
 import { type RunEnd, type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
-import type { Metrics } from "../../../shared/daemon/process/metrics.ts";
-import type { Ending, RunMetrics } from "../../../services/workflow/extension.ts";
-import { type TaskOutcome, taskTelemetry } from "./task-telemetry.ts";
-
-/** A project's own `do.js` can have any output. */
-const Output = z.object({ landed: z.boolean().catch(false), rounds: z.int().optional().catch(undefined) });
-const ClosedPullRequest = z.object({ state: z.literal("closed") });
-
-const stepsOf = (entries: readonly JournalEntry[]): StepOutline[] => [...foldJournal(entries).values()];
 
 /** Marks the end of a task or a plan that failed only because a person declined or stopped it. */
 export function withDeclined(row: RunRow, end: RunEnd, entries: readonly JournalEntry[]): RunEnd {
   const run = summariseRun({ ...row, end });
-  return mayBeDeclined(run) && wasDeclined(run, stepsOf(entries)) ? { ...end, declined: true } : end;
-}
-
-export function outcomeOf({ state, declined }: RunEnd, { output, entries }: Ending): TaskOutcome {
-  if (state === "cancelled") return "cancelled";
-  if (state === "completed") return Output.safeParse(output).data?.landed === true ? "landed" : "completed";
-  if (declined === true) return "declined";
-  const news = stepsOf(entries).findLast(({ name }) => name === "feedback");
-  return ClosedPullRequest.safeParse(news?.result).success ? "closed" : "failed";
-}
-
-export function taskMetrics(metrics: Metrics): (space: string) => RunMetrics {
-  const telemetryOf = taskTelemetry(metrics);
-  return (space) => {
-    const telemetry = telemetryOf(space);
-    return {
-      loaded: (row) => {
-        if (isTaskRun(row)) telemetry.loaded(row);
-      },
-      ended: async (row, end, ending, readUsage) => {
-        if (!isTaskRun(row) || end.continuedAs !== undefined) return;
-        const { rounds } = Output.safeParse(ending.output).data ?? {};
-        telemetry.ended(row, { outcome: outcomeOf(end, ending), seconds: (end.at - row.createdAt) / 1000, rounds });
-        telemetry.used(row, await readUsage());
-      },
-    };
-  };
+  return mayBeDeclined(run) && wasDeclined(run, [...foldJournal(entries).values()]) ? { ...end, declined: true } : end;
 }

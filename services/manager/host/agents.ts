@@ -35,8 +35,7 @@ export type HostedAgents = {
 const SHUTDOWN_WRITE_MS = 1000;
 const MAX_NAME_LENGTH = 64;
 
-/** `beforeRecovery` is called before any stored agent starts or ends. */
-export function hostAgents(context: HostContext, beforeRecovery?: (agents: HostedAgents) => void): HostedAgents {
+export function hostAgents(context: HostContext): HostedAgents {
   const { files } = context;
   const agents = new Map<string, Agent>();
   const unsettled = new Map(files.ended().map(({ agentId, goal }) => [agentId, goal]));
@@ -95,7 +94,6 @@ export function hostAgents(context: HostContext, beforeRecovery?: (agents: Hoste
       await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)));
     },
   };
-  beforeRecovery?.(hosted);
   for (const record of files.readAll()) start(new Agent(context, record));
   return hosted;
 }

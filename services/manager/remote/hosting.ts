@@ -101,7 +101,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
       return current.relay(operation, args);
     throw notExecuted(ErrorCode.Unavailable, "the manager is degraded", "see cotal manager list");
   };
-  const { context, watchAgents, start } = openHost(APPLICATION?.(undefined)(space), settings, {
+  const { context, start } = openHost(APPLICATION?.open(undefined)(space), settings, {
     ...relayedServices(relay, closing.signal),
     ...broker,
     space,
@@ -114,7 +114,7 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
       return () => void presence.off(presenceOf(dotForm(who)), listener);
     },
   });
-  const agents = hostAgents(context, watchAgents);
+  const agents = hostAgents(context);
   const { attach, closed } = attachOperation(
     (login) => openConnection({ ...broker, ...login }),
     agents,

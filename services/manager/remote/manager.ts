@@ -9,7 +9,8 @@ import type { Registration } from "../../../shared/identity/contract/authorities
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { PEER_CLUSTER } from "../../../shared/agents/contract/remote.ts";
 import { handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serve.ts";
-import { type HostApi, runHostOperation } from "../host-api.ts";
+import { OPERATION_TABLE } from "../application.ts";
+import type { HostApi } from "../host-api.ts";
 import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";
 import { instanceReads } from "../instance-reads.ts";
 import { migrateManagerData } from "../migrations/index.ts";
@@ -46,7 +47,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
       hosting ??=
         settings &&
         startRemoteHosting({ space, broker, settings, log, problem: () => link.problem }, connection, registration);
-      const operations = hosting?.operations ?? operationsWithoutExecution(instanceId);
+      const operations = hosting?.operations ?? operationsWithoutExecution(OPERATION_TABLE, instanceId);
       const status: HostApi["status"] = async () => ({
         ...(await operations.status(null)),
         degraded: link.problem?.message,
@@ -80,7 +81,7 @@ export async function servePeers(
 ): Promise<void> {
   const handlers = {
     ...handlersOf(PEER_CLUSTER, {
-      peer: (request) => runHostOperation((name, args) => operations[name](args), request),
+      peer: (request) => OPERATION_TABLE.answer(request, (name, args) => operations[name](args)),
     }),
     // `spawn` is only described here. The provisioner receives it, and the launch arrives through `peer`.
     ...(workspace !== undefined && { ...instanceReads(operations, workspace), spawn: refuseExecution }),

@@ -18,7 +18,7 @@ import {
   type Handlers,
 } from "../../../shared/endpoints/server/handlers.ts";
 import { isTransient, noAgentError } from "../errors.ts";
-import { type Found, runHostOperation, type HostArgs } from "../host-api.ts";
+import type { Found, HostArgs } from "../host-api.ts";
 import type { AgentRecord } from "../host/agent-files.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import { modelsOf } from "../instance-reads.ts";
@@ -128,7 +128,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
       return { different: different.map(({ name }) => name) };
     },
     // Another manager forwards an operation for this one to run.
-    peer: (request) => runHostOperation((name, args) => fleet.call(context.executor.instanceId, name, args), request),
+    peer: (request) => fleet.answerPeer(request),
   });
 }
 

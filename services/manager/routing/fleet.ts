@@ -10,15 +10,8 @@ import { PeerAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { replyError } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import {
-  type HostApi,
-  type HostArgs,
-  type HostResult,
-  type Operation,
-  WAIT_MS,
-  mayWait,
-  parseHostResult,
-} from "../host-api.ts";
+import { type HostApi, type HostArgs, type HostResult, type Operation, WAIT_MS } from "../host-api.ts";
+import type { OperationTable, PeerRequest, PeerResult } from "../operation-table.ts";
 import type { HostContext } from "../host/context.ts";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
@@ -42,6 +35,8 @@ export type Fleet = {
     args: HostArgs<N>,
     scope: Audience,
   ) => Promise<Gathered<HostResult<N>>>;
+  /** Runs the operation that another manager asks for on this one. */
+  readonly answerPeer: (request: PeerRequest) => Promise<PeerResult>;
 };
 
 const REPLY_MS = 4000;
@@ -50,6 +45,7 @@ export function createFleet(
   { executor, state, closing }: Pick<HostContext, "executor" | "closing"> & { readonly state: SharedState },
   local: () => HostApi,
   transport: RequestTransport,
+  table: OperationTable,
 ): Fleet {
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER);
   const self = executor.instanceId;
@@ -63,14 +59,14 @@ export function createFleet(
       command: "peer",
     } as const;
     const digests = builtinDigests(address.endpoint, address.command);
-    const deadlineMs = REPLY_MS + (mayWait(operation) ? WAIT_MS : 0);
+    const deadlineMs = REPLY_MS + (table.mayWait(operation) ? WAIT_MS : 0);
     const response = await transport
       .ask({ address, args: { operation, args }, ...(digests && { digests }) }, deadlineMs)
       .catch((thrown: unknown) => {
         throw noAnswerError(manager, toCotalError(thrown));
       });
     if (!response.reply.ok) throw replyError(response.reply);
-    const result = parseHostResult(operation, PeerAnswer.parse(resultOf(response).data).result);
+    const result = table.parseResult(operation, PeerAnswer.parse(resultOf(response).data).result);
     const remote = await state.remote(manager);
     if (remote !== undefined && ![result].flat().every((item) => describesOnly(remote, item))) {
       throw new CotalError(ErrorCode.PermissionDenied, `manager ${manager} answered for another manager or owner`);
@@ -79,6 +75,7 @@ export function createFleet(
   };
   return {
     call,
+    answerPeer: (request) => table.answer(request, (name, args) => call(self, name, args)),
     gather: async <N extends Operation>(operation: N, args: HostArgs<N>, scope: Audience) => {
       const { managers, required } = await selectManagers(state, self, operation, scope);
       const gathered: Gathered<HostResult<N>> = { answers: [], failures: [] };

@@ -69,7 +69,7 @@ async function advance(host: HostContext, row: RunRow, othersAreQueued: () => bo
     // Only a caller cancels a run, and it has written the `end`.
     if (stop.end.state === "cancelled") return {};
     if (stop.output !== null) await storeOutput(run, stop.output);
-    const end = APPLICATION?.completeEnd(row, stop.end, entries) ?? stop.end;
+    const end = (await APPLICATION?.completeEnd(row, stop.end, entries)) ?? stop.end;
     const ended = await endRun(host, row, end, failedCleanUpsOf(row, entries));
     if (ended === undefined) return {};
     reportEnd(host, ended, end, { output: stop.output, entries });

@@ -63,15 +63,16 @@ export function approvalOf(
   };
 }
 
-function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
+async function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
   const { prompt, to, choices } = request.input;
   const { schema, jsonSchema } = answerFormOf(request, run.row.revision ?? 0);
+  const summary = await APPLICATION?.describeQuestion(request.input);
   return run.host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
     schema: schema === undefined ? jsonSchema : jsonSchemaOf(schema),
     approval: {
-      ...approvalOf(run, request.name, prompt, APPLICATION?.describeQuestion(request.input) ?? "", choices),
+      ...approvalOf(run, request.name, prompt, summary, choices),
       // `to` applies only once the question is escalated, which is the step's second attempt.
       approver: request.attempt > 0 ? to : undefined,
     },

@@ -4,12 +4,12 @@
  */
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { unlessFailing } from "../../../../shared/core/files.ts";
-import type { Commands } from "../../processes/commands.ts";
+import type { DeclaredCommands } from "../../processes/declared-commands.ts";
 
 /** `command` is absent unless it runs by itself. `isUndecided` means that it is declared without the field `automatic`. */
 export type TeardownPolicy = { readonly command?: TeamCommand; readonly isUndecided: boolean };
 
-type Project = { readonly commands: Commands };
+type Project = { readonly commands: DeclaredCommands };
 
 export function teardownPolicy({ commands }: Project): TeardownPolicy {
   const command = commands.find("teardown");
