@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process";
 import { totalmem } from "node:os";
 import { delimiter, join } from "node:path";
+import { WORKFLOWS_CONFIG } from "./build/workflows-config.ts";
 import { checkConformance } from "./check/conformance.ts";
 import { checkCycles } from "./check/cycles.ts";
 import { checkEndToEnd } from "./check/end-to-end.ts";
@@ -26,7 +27,7 @@ const TSC = ["tsc", "--checkers", "1"];
 
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   types: [...TSC, "--noEmit", "-p", "tsconfig.source.json"],
-  "workflow types": [...TSC, "-p", "coding/workflows"],
+  ...(WORKFLOWS_CONFIG !== undefined && { "workflow types": [...TSC, "-p", WORKFLOWS_CONFIG] }),
   "web types": [...TSC, "-p", "console/web"],
   lint: ["oxlint", "--deny-warnings"],
   format: ["oxfmt", "--check"],

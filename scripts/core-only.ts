@@ -1,6 +1,6 @@
 /**
  * `node scripts/core-only.ts`: shows that the core works without its application. In a copy of the checkout that lacks
- * `coding`, it checks the types and runs the README's demo.
+ * `coding`, it checks the types, runs the tests of `npm test`, and runs the README's demo.
  */
 import { mkdirSync, mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,9 +13,15 @@ using temporary = mkdtempDisposableSync(join(tmpdir(), "cotal-core-"));
 const [copy, home] = [join(temporary.path, "checkout"), join(temporary.path, "home")];
 copyCore(join(import.meta.dirname, ".."), copy);
 
-const inCopy = execa({ cwd: copy, preferLocal: true, stdio: "inherit" });
+// A test run that has started this script must not pass on its own build, which has coding.
+const ownEnv = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:COTAL_|VITEST)/.test(name)));
+const inCopy = execa({ cwd: copy, env: ownEnv, extendEnv: false, preferLocal: true, stdio: "inherit" });
 await inCopy`tsc --noEmit -p tsconfig.source.json`;
 await inCopy`tsc -p console/web`;
+// Some tests list the files that Git knows, and others compare the generated pages with the source.
+await inCopy`git init --quiet`;
+await inCopy`${process.execPath} scripts/generate.ts`;
+await inCopy`${process.execPath} scripts/test.ts`;
 
 const project = join(home, "demo");
 mkdirSync(project, { recursive: true });

@@ -38,7 +38,7 @@ export const RELEASE_FILES: ReadonlySet<string> = new Set([
   "test/upgrade/interrupted-runs.long.test.ts",
   "test/cluster/soak.solo.long.test.ts",
   "test/fuzz/fuzz.long.test.ts",
-  "test/scripts/core-only.long.test.ts",
+  "test/scripts/core-only.solo.long.test.ts",
 ]);
 
 export const isMain = (file: string): boolean => MAIN_FILES.has(file) || QUICK.includes(projectOf(file));

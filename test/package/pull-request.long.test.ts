@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { newRoot } from "../coding/support/forge-workspace.ts";
+import { newRoot } from "../support/new-root.ts";
 import { PLANNED_PERSONA, type Plan, plannedTask } from "../support/agents/coding-agent.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { TESTS_GITEA, startGitea } from "../support/changes/gitea.ts";

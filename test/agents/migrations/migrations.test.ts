@@ -8,7 +8,7 @@ import { MANAGER_MIGRATIONS } from "../../../services/manager/migrations/index.t
 import { MANAGER_DATA_VERSION } from "../../../services/manager/migrations/version.ts";
 import { runRemoteManager } from "../../../services/manager/remote/manager.ts";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
-import { newRoot } from "../../coding/support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { bundledChild } from "../../support/programs/bundled-child.ts";
 import { randomFor } from "../../support/random/seeded.ts";

@@ -1,9 +1,6 @@
 /** Reset times of usage limits, and the inhibitor that keeps the machine awake. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { otherVendor } from "../../../coding/cli/task/other-vendor.ts";
 import { SleepInhibitor, inhibitorCommand, needsMachineAwake } from "../../../services/manager/host/keep-awake.ts";
 import { claudeResetTime, resetTimeOf } from "../../../services/manager/runner/drivers/reset-time.ts";
 import {
@@ -13,16 +10,10 @@ import {
   uncountedThoughts,
 } from "../../../services/manager/runner/drivers/vendors.ts";
 import { readIfThere } from "../../../shared/core/files.ts";
+import { directoryWith } from "../support/program-directory.ts";
 
 const HOUR_MS = 3_600_000;
 const NOW = new Date(2026, 11, 29, 10, 0).getTime();
-
-function directoryWith(...programs: string[]): string {
-  const directory = mkdtempSync(join(tmpdir(), "cotal-programs-"));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  for (const name of programs) writeFileSync(join(directory, name), "", { mode: 0o755 });
-  return directory;
-}
 
 test.each([
   ["Your quota will reset after 3h12m5s.", NOW + 11_525_000],
@@ -53,17 +44,6 @@ test("Claude Code's reset time holds from a rejection until its next event", () 
   const event = (status: string) => ({ type: "rate_limit_event", rate_limit_info: { status, resetsAt: 5 } });
   const messages = [event("allowed_warning"), event("rejected"), { type: "result" }, event("allowed")];
   expect(messages.map(after)).toEqual([undefined, 5000, 5000, undefined]);
-});
-
-test("the other vendor is a second installed program", () => {
-  const env = { HOME: directoryWith(), ANTHROPIC_API_KEY: "unused", OPENAI_API_KEY: "unused" };
-  const both = { ...env, PATH: directoryWith("claude-agent-acp", "codex-acp") };
-  expect((["claude", "codex", "scripted"] as const).map((own) => otherVendor(own, both))).toEqual([
-    "codex",
-    "claude",
-    undefined,
-  ]);
-  expect(otherVendor("claude", { ...env, PATH: directoryWith("claude-agent-acp") })).toBeUndefined();
 });
 
 test("only Gemini CLI's thinking tokens are added, and only while its total lacks them", () => {

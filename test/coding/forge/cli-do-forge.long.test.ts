@@ -1,7 +1,7 @@
 /** `cotal do` on a local space with `COTAL_MANAGER_REPOSITORY`, against the stand-in for GitHub. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { newRoot } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { startGitHub } from "../support/github.ts";
 import { cli, withDaemons } from "../../support/programs/cli.ts";
 import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";

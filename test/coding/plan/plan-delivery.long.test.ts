@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { agentsOf } from "../../../exports/source/agents.ts";
-import { newRoot } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { startGitHub } from "../support/github.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { commitFiles, git, writeFiles } from "../../support/changes/repository.ts";

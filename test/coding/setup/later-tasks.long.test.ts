@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { describeCheckoutNeeds } from "../../../coding/contract/checkout-needs.ts";
 import { type Files, commitFiles, createRepository, writeFiles } from "../../support/changes/repository.ts";
 import { checkedProject } from "../support/checked-project.ts";
-import { newRoot } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { fingerprint } from "../support/setup.ts";
 
 const lines = (...texts: string[]): string => `${texts.join("\n")}\n`;

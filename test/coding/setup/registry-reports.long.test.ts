@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { findRegistryOutage } from "../../../coding/manager/waits/registry.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
-import { newRoot } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { startRegistry } from "../support/registry.ts";
 
 const NODE = { "package.json": '{"name": "shop", "dependencies": {"greeting": "1"}}' };

@@ -1,6 +1,4 @@
 /** A manager's workspace that uses a forge. */
-import { mkdtempSync, realpathSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 import type { WorkspaceSettings } from "../../../coding/manager/open.ts";
@@ -8,12 +6,6 @@ import { Feedback, type RepositoryArgs } from "../../../coding/contract/forge.ts
 import type { DiffArgs } from "../../../coding/contract/workspace.ts";
 import { type Files, writeFiles } from "../../support/changes/repository.ts";
 import { openTestWorkspace } from "./workspace.ts";
-
-export function newRoot(parent = tmpdir()): string {
-  const root = realpathSync(mkdtempSync(join(parent, "cotal-forge-")));
-  onTestFinished(() => rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
-  return root;
-}
 
 /** Its worktree is `fix`. */
 export function openForgeWorkspace(root: string, settings: Partial<WorkspaceSettings> = {}) {

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
 import { writeFiles } from "../../support/changes/repository.ts";
-import { newRoot } from "./forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 
 /** It answers every request with `status`, until that is set to 200. */
 export async function startRegistry() {

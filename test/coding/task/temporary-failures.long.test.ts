@@ -11,7 +11,7 @@ import { cli, withDaemons } from "../../support/programs/cli.ts";
 import { programFile } from "../../support/programs/programs.ts";
 import { startTerminal } from "../../support/programs/terminal.ts";
 import { createLocalSpace } from "../../support/spaces/local-space.ts";
-import { newRoot } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 
 vi.setConfig({ testTimeout: 400_000 });
 

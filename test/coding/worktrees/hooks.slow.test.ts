@@ -8,7 +8,8 @@ import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { longOnly } from "../../support/harness/long-only.ts";
-import { newRoot, openForgeWorkspace } from "../support/forge-workspace.ts";
+import { openForgeWorkspace } from "../support/forge-workspace.ts";
+import { newRoot } from "../../support/new-root.ts";
 import { TESTS_NEW_GIT, useNewGit } from "../support/new-git.ts";
 
 const GOAL = { caller: { principal: { owner: "owner" } }, args: {} } as SpawnGoal;

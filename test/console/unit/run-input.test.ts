@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { formatInput, parseInput } from "../../../console/web/runs/input.ts";
-import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
 
 const ECHO = "cotal.output(cotal.input);";
 
@@ -25,7 +24,6 @@ test.each(['{"task": "x",}', "{task: 1}", "[1, 2", '{"id": 12345678901234567890}
 );
 
 test.each([
-  readWorkflow("coding/workflows/templates/do.js").source,
   readFileSync("examples/workflows/review.js", "utf8"),
   "const { task }: Input = cotal.input;",
   "log((cotal.input as Input).task);",

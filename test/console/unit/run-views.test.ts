@@ -1,12 +1,10 @@
 /** What the console says about runs, their steps and schedules. */
 import { describe, expect, test } from "vitest";
-import { landingOf } from "../../../coding/console/server/outcome.ts";
-import { changeWith } from "../../coding/support/changes.ts";
 import { setbackOf } from "../../../console/server/runs/setback.ts";
 import { waitsOf } from "../../../console/server/runs/waits.ts";
 import { runOfEntry, stepOfEntry } from "../../../console/web/agents/turns.ts";
 import { failingStep, placeOf } from "../../../console/web/runs/failure.ts";
-import { costText, scheduleStatus, stateText, waitText } from "../../../console/web/runs/text.ts";
+import { costText, scheduleStatus, waitText } from "../../../console/web/runs/text.ts";
 import { expiry } from "../../../console/web/ui/format.ts";
 import { LATEST_DEADLINE } from "../../../shared/checkpoints/contract/deadline.ts";
 
@@ -70,28 +68,6 @@ describe("the reason for waiting", () => {
   });
 });
 
-test("a completed run says whether the last attempt for each worktree landed", () => {
-  const land = (worktree, result, fields = {}) =>
-    step("land", { state: "ok", input: { change: { worktree } }, result, ...fields });
-  const landed = { landed: true, commit: "a".repeat(40) };
-  const conflict = { landed: false, reason: "conflict", detail: "a.js conflicts" };
-  const shown = (...steps) => [stateText({ state: "completed", landing: landingOf(steps) }), landingOf(steps)?.text];
-  expect(shown(step("exec"))).toEqual(["completed", undefined]);
-  expect(shown(land("a", conflict), land("a", landed))).toEqual(["completed", "Landed aaaaaaaaaaaa"]);
-  expect(shown(land("a", conflict), land("b", landed))).toEqual(["not landed", "Not landed: a.js conflicts"]);
-  expect(shown(land("a", { landed: false, url: "u" }))).toEqual(["completed", "Opened the pull request u"]);
-  for (const [state, text] of [
-    ["merged", "completed"],
-    ["closed", "not landed"],
-  ]) {
-    const result = { state, number: 1, url: "u", items: [], needsRebase: false, ignored: [] };
-    const end = step("call", { state: "ok", input: { args: { worktree: "a" } }, result });
-    expect(shown(land("a", conflict), end)).toEqual([text, `The pull request u was ${state}`]);
-  }
-  const failed = land("a", undefined, { state: "failed", error: { message: "no manager" } });
-  expect(shown(failed)).toEqual(["not landed", "Landing was not confirmed: no manager"]);
-});
-
 test("only the placeholder is no deadline", () => {
   expect(expiry(LATEST_DEADLINE)).toBe("no deadline");
   expect(expiry(Date.UTC(2150, 5))).toMatch(/^expires .*2150/);
@@ -135,15 +111,9 @@ describe("a failed run", () => {
 });
 
 test.each([
-  ["exec", { ok: false, exitCode: 1, stdout: "", stderr: "" }, "exit code 1"],
-  ["exec", { ok: true, exitCode: 0, stdout: "", stderr: "" }, undefined],
   ["turn", { status: "blocked" }, "blocked"],
   ["checkpoint", { status: "expired" }, "expired"],
   ["checkpoint", { status: "resolved", value: { approved: false } }, "denied"],
-  ["land", { landed: false, reason: "conflict" }, "not landed"],
-  ["diff", changeWith("failed"), "tests failed"],
-  ["diff", changeWith("passed"), undefined],
-  ["diff", changeWith(undefined, { refusal: { of: "files", output: "", cannotRun: false } }), "refused by a hook"],
   ["call", { status: "blocked" }, undefined],
 ])("a %s step with the result %j is marked %s", (kind, result, text) => {
   expect(setbackOf(step(kind, { state: "ok", result }))).toBe(text);

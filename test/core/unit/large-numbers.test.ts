@@ -1,14 +1,9 @@
 /** Every reader of users' JSON refuses a large integer or keeps its digits. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { Readable } from "node:stream";
 import { text as readText } from "node:stream/consumers";
 import { AgentCard, SendMessageRequest } from "@a2a-js/sdk";
 import * as fc from "fast-check";
-import { describe, expect, onTestFinished, test } from "vitest";
-import { addCommands } from "../../../coding/cli/setup/team-file.ts";
-import { withTests } from "../../../coding/cli/deployment/personas.ts";
+import { describe, expect, test } from "vitest";
 import { parseAnswer } from "../../../services/manager/runner/answers/answers.ts";
 import { answerInText } from "../../../services/manager/runner/answers/text-answer.ts";
 import { connectTo } from "../../../services/manager/runner/drivers/a2a/interfaces.ts";
@@ -138,16 +133,3 @@ test.each([
     }
   },
 );
-
-test("adding a command to a YAML file leaves its numbers as they are", () => {
-  const yaml = `x-id: ${ID}\nx-code: 007\n`;
-  const directory = mkdtempSync(join(tmpdir(), "cotal-numbers-"));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, "cotal.yaml");
-  writeFileSync(file, yaml);
-  addCommands(file, { test: "make" });
-  for (const edited of [readFileSync(file, "utf8"), withTests(file, yaml, "make")]) {
-    expect(edited).toContain(yaml);
-    expect(edited).toContain("repeatable: true");
-  }
-});

@@ -39,6 +39,7 @@ test("the image has the files that its programs read", () => {
   const copied = copiedBy("app");
   expect(files).toContain("examples/demo/cotal.yaml");
   // The source does not name these in a call of `shippedFile`.
-  files.push(BUILT_IN_WORKFLOW.template, BUILT_IN_WORKFLOW.entry, ...BUILT_IN_WORKFLOW.importedFiles);
+  if (BUILT_IN_WORKFLOW !== undefined)
+    files.push(BUILT_IN_WORKFLOW.template, BUILT_IN_WORKFLOW.entry, ...BUILT_IN_WORKFLOW.importedFiles);
   expect(files.filter((file) => !isIn(copied, file))).toEqual([]);
 });

@@ -256,7 +256,7 @@ describe("PD.12 the largest credentials", () => {
 
   test("a growing credential loses its recent rows before its released ones", async () => {
     const holder = { principal: { ...principal, actor: "a".repeat(64) }, uid: "u".repeat(32) };
-    const commands = Array.from({ length: 35 }, (_, at) => ({ ...say, command: `say-${at}` }));
+    const commands = Array.from({ length: 40 }, (_, at) => ({ ...say, command: `say-${at}` }));
     const scope = { ...worstAgent, space: "s".repeat(32), holder, commands, capabilities: CAPABILITY_WORDS };
     const stages = new Set<string>();
     for (let count = 0; count < 32; count += 1) {

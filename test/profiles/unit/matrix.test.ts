@@ -16,6 +16,7 @@ import { channels, lifecycleUids, principals, roles, spaces } from "../../suppor
 import { CredentialLifetime } from "../../../shared/core/keys/lifetimes.ts";
 import { READS_CLUSTER } from "../../../shared/spaces/contract/reads.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
+import { ADDED_CLUSTERS } from "../../../shared/application/contract.ts";
 
 const BUILT = Object.keys(EXAMPLE_HOLDERS) as BuiltProfile[];
 const UNTRUSTED = BUILT.filter((name) => !PROFILES[name].trusted);
@@ -332,6 +333,8 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
       .filter(({ subject }) => !subject.startsWith("_INBOX") && !isRedirected(subject))
       .map(({ op, subject }) => `${op} ${subject.replace(me, "<me>")}`);
   };
+  const isOfApplication = (row: string): boolean =>
+    ADDED_CLUSTERS.some(({ endpoint, commands }) => commands.some(({ name }) => row.includes(`.${endpoint}.${name}.`)));
   const call = (command: string) => `pub cotal.main.ep.one.provisioner.${command}.<me>.*`;
   const read = (command: string) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`;
   const READS = [
@@ -370,7 +373,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
       [
         "pub $SYS.REQ.SERVER.PING.STATSZ",
         "pub _STORE.main.stream.names",
-        ...["status", "remote-list", "remote-remove", "move-tasks", "compare-variables"].map(
+        ...["status", "remote-list", "remote-remove", "compare-variables"].map(
           (command) => `pub cotal.main.ep.one.manager.${command}.<me>.*`,
         ),
         ...["platform-assign", "platform-register", "environment-admit", "authority-revoke", "exact-issue"].map(
@@ -460,7 +463,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
       ],
     ],
   ])("PF.01 W10.10 %s", (name, expected) => {
-    expect(plain(name).toSorted()).toEqual(expected.toSorted());
+    // The application's tests list what it adds for the operator.
+    const rows = name === "operator" ? plain(name).filter((row) => !isOfApplication(row)) : plain(name);
+    expect(rows.toSorted()).toEqual(expected.toSorted());
   });
 
   test("W10.05 every endpoint permission names the caller's UID, never a wildcard", () => {

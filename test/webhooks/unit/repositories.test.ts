@@ -1,11 +1,7 @@
 /** How repositories are named and compared, and which events a trigger takes for its own. */
 import { expect, test } from "vitest";
 import { isEventOf, triggerForEvent } from "../../../cli/webhooks/triggers/repositories.ts";
-import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { subjectOf } from "../../../coding/contract/run-subject.ts";
-import { repositoriesOfClone } from "../../../coding/forge/clone-remotes.ts";
 import { isSameRepository } from "../../../shared/workflows/contract/repository-names.ts";
-import { selectRepositories } from "../../../coding/cli/triggers/task-repositories.ts";
 
 test.each([
   ["Acme/Shop", true],
@@ -19,22 +15,6 @@ test.each([
   ["", false],
 ])("%j names acme/shop: %s", (text, expected) => {
   expect(isSameRepository("acme/shop", text)).toBe(expected);
-});
-
-test("a clone is one of its upstream and its origin, or else of all its remotes on a server", () => {
-  const of = (remotes: Record<string, string>) =>
-    repositoriesOfClone(
-      Object.entries(remotes)
-        .map(([name, url]) => `${name}\t${url} (fetch) [blob:none]\n${name}\tgit@a.example:push/only (push)\n`)
-        .join(""),
-    ).map(({ url }) => url);
-  const [lib, shop] = ["git@a.example:acme/lib.git", "https://a.example/acme/shop"];
-  expect(of({ lib, origin: "https://me:secret@a.example/me/shop", upstream: shop })).toEqual([
-    shop,
-    "https://a.example/me/shop",
-  ]);
-  expect(of({ lib, origin: "/srv/git/acme/shop.git" })).toEqual([lib]);
-  expect(of({})).toEqual([]);
 });
 
 const SHOP = { name: "acme/shop", id: 7, fullName: "acme/shop", webUrl: "https://git.example.com/acme/shop" };
@@ -66,21 +46,4 @@ test("an event gets its repository's input, or is refused", async () => {
   expect(await route(event(8, "acme/billing"))).toMatchObject({ start: { input: { task: "Fix", coder: "python" } } });
   for (const other of [event(9, "acme/other"), event(9, "acme/shop"), undefined])
     expect(await route(other)).toMatchObject({ status: 422, result: "unlisted-repository" });
-});
-
-test("a manager that does not answer is not taken for a workspace without a remote", () => {
-  expect(selectRepositories({ repositories: [], unreachable: [] })).toEqual([]);
-  expect(() => selectRepositories({ repositories: [], unreachable: ["m"] })).toThrow("did not say");
-});
-
-test.each([
-  [{ event: { repository: "acme/store", number: 3 }, repository: "acme/shop" }, "acme/store#3: Land?"],
-  [{ issue: { number: 3, url: "https://a.example/acme/shop/issues/3" } }, "acme/shop#3: Land?"],
-  [{ repository: "acme/shop", partOfPlan: { issue: 4 } }, "acme/shop#4: Land?"],
-  [{ taskInput: { repository: "acme/shop" } }, "acme/shop: Land?"],
-  [{ repository: "<!channel>/@here", issue: { number: 3 } }, "Land?"],
-  [null, "Land?"],
-])("the question of a run with the input %j", (input, expected) => {
-  const run = { row: { runId: "r", name: "do.js", subject: subjectOf(input) }, admission: { caller: { owner: "o" } } };
-  expect(approvalOf(run as never, "accept", "Land?").prompt).toBe(expected);
 });

@@ -17,26 +17,6 @@ export type SampleProgram = {
   readonly output: Json;
 };
 
-/** Apart from the others, because a real space would need a repository for it. */
-export const WORKSPACE_PROGRAM: SampleProgram = {
-  name: "exec, diff and land",
-  source: `
-    const tests = await map([1, 2], (n) => cotal.exec("test", { name: "test", worktree: "fix", input: n }));
-    const slow = await cotal.exec("test", { name: "slow", timeout: "1s" });
-    const change = await cotal.diff("fix", { name: "change" });
-    await checkpoint("accept", "Land it?", { change });
-    const results = await map([1, 2], () => cotal.land(change, { name: "land", check: "test" }));
-    cotal.output([tests.map(({ ok }) => ok), slow.stopped, change.files, results.map(({ landed }) => landed)]);`,
-  script: {
-    test: [{ result: { exitCode: 2 } }, { after: "1s" }],
-    slow: { after: "1m" },
-    change: { result: { files: ["a.js"] } },
-    accept: {},
-    land: [{ result: { reason: "check-failed" } }, {}],
-  },
-  output: [[false, true], "timeout", ["a.js"], [false, true]],
-};
-
 /** Apart from the others, because a real space would need an online starter and an agent program for it. */
 export const PARTICIPANT_PROGRAM: SampleProgram = {
   name: "a participant and an inline persona",

@@ -2,11 +2,10 @@
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import type { Edit } from "../../../../services/manager/runner/scripted/edits.ts";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
 import { respond } from "../../../../services/manager/runner/scripted/script.ts";
-import { revisionPrompt } from "../../../../coding/workflows/do/prompts.ts";
 import { matching } from "../../../support/programs/cli.ts";
+import { takeTask } from "../../support/scripted-task.ts";
 
 function startAgent() {
   const child = execa(process.execPath, [runnerProgram("scripted/main")], { reject: false, buffer: { stdout: false } });
@@ -39,19 +38,6 @@ test("its commit message is the offered one, not the subject of an earlier commi
   expect(answers).toEqual([{ commitMessage: "[scripted] New\n\nBody" }]);
 });
 
-/** Gives the agent a turn of `cotal do` on files in memory. */
-async function takeTask(text: string, isAllowed = true) {
-  const files: Record<string, string> = { "a.js": "one two two\n" };
-  const edit = async ({ file, apply }: Edit) => {
-    const edited = apply(files[file] ?? "");
-    if (edited === undefined) return "no-match";
-    if (!isAllowed) return "denied";
-    files[file] = edited;
-    return "edited";
-  };
-  return { reply: await respond({ edit }, { kind: "turn", text }, false), files };
-}
-
 test("it makes the edits that a task dictates, and takes their text literally", async () => {
   expect(await takeTask('Fix it\nIn a.js, replace "one" with "$& "1""\nAppend to b.js: three')).toEqual({
     reply: "I edited a.js as dictated. I edited b.js as dictated.",
@@ -68,14 +54,4 @@ test.each([
     reply: expect.stringContaining(reason),
     files: { "a.js": "one two two\n" },
   });
-});
-
-test("it follows the user's note, but not an edit that the prompt only quotes", async () => {
-  const task = { options: {} };
-  const quoted = "Append to b.js: quoted";
-  const revised = await takeTask(revisionPrompt(task, "the tests fail", quoted, "Append to b.js: noted"));
-  expect(revised.files["b.js"]).toBe("noted\n");
-  for (const prompt of [revisionPrompt(task, "the tests fail", quoted), `Go on\n\nAn earlier task: ${quoted}`]) {
-    expect(Object.keys((await takeTask(prompt)).files)).toEqual(["a.js", "SCRIPTED.md"]);
-  }
 });

@@ -12,7 +12,8 @@ import {
 } from "../../../support/changes/gitea.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { commitMessageOf } from "../../../../coding/workflows/do/commit-message.ts";
-import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
+import { openForgeWorkspace } from "../../support/forge-workspace.ts";
+import { newRoot } from "../../../support/new-root.ts";
 import { RUN, asStepOfRun } from "../../support/run-steps.ts";
 
 let gitea: Gitea;

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Occupant, Slots } from "../../../../services/manager/host/slots.ts";
-import { newRoot } from "../../support/forge-workspace.ts";
+import { newRoot } from "../../../support/new-root.ts";
 
 function openSlots(capacity: number, data = newRoot()) {
   const [occupants, ended]: [Occupant[], string[]] = [[], []];

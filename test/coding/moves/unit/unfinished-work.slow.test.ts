@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { PortableRecord } from "../../../../coding/manager/assignments/rows.ts";
 import { snapshotProblem } from "../../../../coding/manager/worktrees/saved-edits.ts";
 import { createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
-import { newRoot, openForgeWorkspace } from "../../support/forge-workspace.ts";
+import { openForgeWorkspace } from "../../support/forge-workspace.ts";
+import { newRoot } from "../../../support/new-root.ts";
 
 async function startTask() {
   const root = newRoot();

@@ -7,7 +7,7 @@ import { Waits } from "../../../../coding/manager/waits/waits.ts";
 import { workspaceOperations } from "../../../../coding/manager/operations.ts";
 import { stagesOf } from "../../../../coding/cli/progress/stages.ts";
 import { createRepository } from "../../../support/changes/repository.ts";
-import { newRoot } from "../../support/forge-workspace.ts";
+import { newRoot } from "../../../support/new-root.ts";
 import { RUN, asStepOfRun } from "../../support/run-steps.ts";
 import { newJobId, openTestWorkspace } from "../../support/workspace.ts";
 

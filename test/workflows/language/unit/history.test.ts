@@ -3,16 +3,10 @@ import { expect, test } from "vitest";
 import { compile } from "../../../../shared/application/language.ts";
 import { describeSteps, planFork, planMigration } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
+import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS } from "../../support/workflow-programs.ts";
+import { SPAWN, expectLastStepCanBeAdded, recorded, verdictsOnRemoving } from "../../support/edited-programs.ts";
 
-const SPAWN = `const a = await spawn("coder");\n`;
 const RACE = `await race({ quick: () => sleep("1s"), slow: () => sleep("1h") });`;
-
-async function recorded(source: string, capacity = Infinity): Promise<TestHost> {
-  const host = Object.assign(new TestHost(), { capacity });
-  await host.finish(source);
-  return host;
-}
 
 test("a timeline has the input and line of each step, also in a losing branch", async () => {
   const { run } = await recorded(SPAWN + RACE);
@@ -24,22 +18,9 @@ test("a timeline has the input and line of each step, also in a losing branch", 
   ]);
 });
 
-test.each([...SAMPLE_PROGRAMS, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM])(
+test.each([...SAMPLE_PROGRAMS, PARTICIPANT_PROGRAM])(
   "F2.13 adding a last step is a valid migration at any point: $name",
-  async ({ source, script }) => {
-    const host = new TestHost(script);
-    await host.finish(source);
-    const extended = compile(`${source} await sleep("1s");`);
-    for (let length = 1; length <= host.journal.length; length += 1) {
-      const journal = host.journal.slice(0, length);
-      const consumedThrough = Math.max(...journal.map(({ seq }) => seq));
-      expect(await planMigration(extended, { ...host.run, journal })).toEqual({
-        errors: [],
-        orphans: [],
-        consumedThrough,
-      });
-    }
-  },
+  (program) => expectLastStepCanBeAdded(program),
 );
 
 test.each([
@@ -51,8 +32,6 @@ test.each([
   ["turn(a, { name: 'x' })", "kept", "kept"],
   ["cotal.post('c', 't', { name: 'x' })", "kept", "kept"],
   ["cotal.despawn(a)", "kept", "kept"],
-  ["cotal.exec('test', { name: 'x' })", "kept", "kept"],
-  ["cotal.diff('fix', { name: 'x' })", "kept", "kept"],
   ["cotal.child(1, { name: 'x' })", "kept", "kept"],
   ["cotal.defer(() => 1, { name: 'x' })", "kept", "kept"],
   ["spawn('other')", "L5003", "overridden"],
@@ -60,12 +39,7 @@ test.each([
   ["notify([a], { decision: 'd', outcome: 'o' })", "L5013", "ignored"],
   ["conclave([a], log, { name: 'x' })", "L5014", "L5014"],
 ])("F2.13 removing %s gives %s, or %s with the caller's consent", async (step, plain, withConsent) => {
-  const host = await recorded(`${SPAWN} await ${step};`, 4);
-  const verdict = async (keys: string[]): Promise<unknown> => {
-    const { errors, orphans } = await planMigration(compile(SPAWN), host.run, { overrides: keys, carried: keys });
-    return errors[0]?.code ?? orphans[0]?.verdict;
-  };
-  expect([await verdict([]), await verdict(Object.keys(host.statuses()))]).toEqual([plain, withConsent]);
+  expect(await verdictsOnRemoving(step)).toEqual([plain, withConsent]);
 });
 
 test.each([

@@ -1,26 +1,12 @@
 /** Which migrations would perform a finished step again. */
 import { expect, test } from "vitest";
-import { compile } from "../../../../shared/application/language.ts";
-import { planMigration } from "../../../../shared/workflows/language/index.ts";
-import { findRepeats } from "../../../../services/workflow/commands/find-repeats.ts";
-import { TestHost } from "../../support/workflow-engine.ts";
+import { repeats } from "../../support/edited-programs.ts";
 
 const call = (name: string, amount = 1, command = "charge"): string =>
   `cotal.call("bank", "${command}", { amount: ${amount} }, { name: "${name}" })`;
 const post = (name: string): string => `cotal.post("news", "paid", { name: "${name}" })`;
 const [PAY, ASK, NAP] = [`await ${call("pay")};`, 'await checkpoint("go", "Go?");', 'await sleep("1s");'];
 const OLD = `${PAY} ${ASK}`;
-
-/** Migrates a run that waits at its first checkpoint. */
-async function repeats(from: string, to: string): Promise<string[]> {
-  const host = new TestHost({ call: { result: { receipt: { id: "r1" } } } });
-  await host.finish(from);
-  const run = { ...host.run, journal: host.journal.slice(0, host.journal.findIndex(({ name }) => name === "go") + 1) };
-  const { errors, orphans } = await planMigration(compile(to), run);
-  expect(errors).toEqual([]);
-  const found = await findRepeats(compile(from), compile(to), run, orphans);
-  return found.map(({ key, as = "?" }) => `${key} ${as}`);
-}
 
 test.each([
   ["a new name", `await ${call("bill")}; ${ASK}`, "/call:bill#0"],
@@ -35,12 +21,10 @@ test.each([
 
 test("every renamed step is found, also one that follows the use of a reply", async () => {
   const program = (suffix: string): string =>
-    `log((await ${call(`pay${suffix}`)}).receipt.id); await ${post(`tell${suffix}`)};
-     await cotal.exec("deploy", { name: "ship${suffix}" }); ${ASK}`;
+    `log((await ${call(`pay${suffix}`)}).receipt.id); await ${post(`tell${suffix}`)}; ${ASK}`;
   expect(await repeats(program(""), program("-2"))).toEqual([
     "/call:pay#0 /call:pay-2#0",
     "/post:tell#0 /post:tell-2#0",
-    "/exec:ship#0 /exec:ship-2#0",
   ]);
 });
 

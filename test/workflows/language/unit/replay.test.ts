@@ -1,35 +1,19 @@
 /** Stopping and resuming runs. */
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
-import { compile, STEPS } from "../../../../shared/application/language.ts";
+import { compile } from "../../../../shared/application/language.ts";
 import {
   type EffectOutcome,
   type Execution,
-  type Program,
   assertPins,
   resolvePins,
 } from "../../../../shared/workflows/language/index.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../../support/random/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
-import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS, WORKSPACE_PROGRAM } from "../../support/workflow-programs.ts";
-
-/** Stops a run at each of the given journal lengths, then lets it finish, and then replays it. */
-async function expectSameAfterStops(
-  program: Program,
-  host: TestHost,
-  stops: number[],
-  expected: unknown,
-): Promise<void> {
-  for (host.capacity of stops) expect(outcomeOf(await host.finish(program))).toBeOneOf(["L5010", expected]);
-  host.capacity = Infinity;
-  const context = `stops at ${stops.join()} in ${program.source}`;
-  expect([context, outcomeOf(await host.finish(program))]).toEqual([context, expected]);
-  expect(Object.values(host.statuses())).not.toContain("pending");
-  host.capacity = 0;
-  expect([context, outcomeOf(await host.finish(program))]).toEqual([context, expected]);
-  expect(host.violations).toEqual([]);
-}
+import { PARTICIPANT_PROGRAM, SAMPLE_PROGRAMS } from "../../support/workflow-programs.ts";
+import { StepTable } from "../../../../shared/workflows/language/library/step-table.ts";
+import { expectSameAfterEveryStop, expectSameAfterStops } from "../../support/stopped-runs.ts";
 
 const SIGNAL_PROGRAM = {
   name: "signals",
@@ -48,24 +32,15 @@ const REQUEST_PROGRAM = {
   script: { triage: { result: "shipped", after: "5s" }, write: { result: "It is on its way." } },
   output: ["shipped", "It is on its way."],
 };
-const PROGRAMS = [...SAMPLE_PROGRAMS, SIGNAL_PROGRAM, REQUEST_PROGRAM, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
+const PROGRAMS = [...SAMPLE_PROGRAMS, SIGNAL_PROGRAM, REQUEST_PROGRAM, PARTICIPANT_PROGRAM];
 
-test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", async ({ source, script, output }) => {
-  const program = compile(source);
-  const uninterrupted = new TestHost(script);
-  expect(await uninterrupted.finish(program)).toEqual({ state: "completed", output });
-  const lengths = [...uninterrupted.journal.keys()];
-  for (const stops of [...lengths.map((length) => [length]), lengths]) {
-    const host = new TestHost(script);
-    await expectSameAfterStops(program, host, stops, output);
-    expect(host.statuses()).toEqual(uninterrupted.statuses());
-    expect(host.time).toBe(uninterrupted.time);
-  }
-});
+test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", (program) =>
+  expectSameAfterEveryStop(program),
+);
 
-test("the sample programs use every effect and scope", () => {
+test("the sample programs use every effect and scope of the core", () => {
   const sources = PROGRAMS.map(({ source }) => source).join();
-  expect([...STEPS.signatures.keys()].filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
+  expect([...new StepTable(undefined).signatures.keys()].filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
 });
 
 function randomBranch(random: SeededRandom, depth: number, withCleanUps: boolean): string {

@@ -91,8 +91,3 @@ test.each([...STEPS.signatures])("%s refuses an option that it does not know", a
   const { error } = await new TestHost().finish(`const options = { chek: "test" }; await ${callee}(${args});`);
   expect(error).toMatchObject({ code: "L3011", message: expect.stringContaining('unknown option "chek"') });
 });
-
-test("cotal.diff refuses an unknown field of its option review", async () => {
-  const source = `await cotal.diff("w", { name: "d", review: { base: ${COMMIT}, commit: ${COMMIT}, pul: {} } });`;
-  expect([await evaluate(source), await evaluate(source, {}, EARLIER)]).toEqual(["L3011", null]);
-});

@@ -8,7 +8,6 @@ const REPAIRED = "ok \ufffd";
 test.each([
   'cotal.post("c", text, { name: "s" })',
   'cotal.call("e", "c", { list: [text] }, { name: "s" })',
-  'cotal.exec("test", { name: "s", args: [text], input: text })',
   'turn(a, { name: "s", prompt: text })',
   'ask(a, { name: "s", prompt: text, schema: {} })',
   'checkpoint("s", text)',

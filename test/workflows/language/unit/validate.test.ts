@@ -59,10 +59,6 @@ test.each([
   ["L4000?", "await spawn('p', { runtime: 'tmux' });"],
   ["L3011", "await spawn('p', { cwd: 1, placement: a });"],
   ["L3048", "await spawn('p', { placement: { endpoint: 'other', instanceId: 'x' } });"],
-  ["L3011", "await cotal.land(cotal.input, { name: 'x', via: 'mail' });"],
-  ["L3048", "await cotal.diff('../x', { name: 'x' });"],
-  ["L4016", "await cotal.exec('npm test', { name: 'x' });"],
-  ["L4016", "await cotal.land('fix', { name: 'x' });"],
   ["L3048", "await spawn('p', { worktree: '../x' });"],
 ])("F2.02 %s is reported for %j", (code, source) => {
   expect(codesOf(`const a = {};\n${source}`)).toEqual([code]);

@@ -1,7 +1,7 @@
 /** What set-up concludes from the permissions that GitHub reports. */
 import { expect, test } from "vitest";
-import { Account } from "../../../coding/cli/deployment/forge.ts";
-import { startGitHub } from "../../coding/support/github.ts";
+import { Account } from "../../../../coding/cli/deployment/forge.ts";
+import { startGitHub } from "../../support/github.ts";
 
 test("an app's token is accepted without being called verified, and a reader's is refused", async () => {
   const { url, token, authority, account } = await startGitHub();

@@ -1,13 +1,13 @@
 /** How the workflow host counts the end of a task. */
 import { expect, test } from "vitest";
-import { withDeclined } from "../../../coding/steps/host/task-outcome.ts";
-import { workflowTelemetry } from "../../../services/workflow/telemetry.ts";
-import { createLog } from "../../../shared/daemon/process/log.ts";
-import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
-import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
-import { compile } from "../../../shared/application/language.ts";
-import { dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
-import { reportEnd } from "../../../services/workflow/runs/report-end.ts";
+import { withDeclined } from "../../../../coding/steps/host/task-outcome.ts";
+import { workflowTelemetry } from "../../../../services/workflow/telemetry.ts";
+import { createLog } from "../../../../shared/daemon/process/log.ts";
+import { createMetrics } from "../../../../shared/daemon/process/metrics.ts";
+import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
+import { compile } from "../../../../shared/application/language.ts";
+import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
+import { reportEnd } from "../../../../services/workflow/runs/report-end.ts";
 
 const TASK = compile(readWorkflow("coding/workflows/templates/do.js").source);
 const row = { runId: "r", name: "do.js", createdAt: 0, subject: { repository: "acme/shop" } };

@@ -1,8 +1,8 @@
 /** A review shows a pass only for tests and verdicts of the very change that waits. */
 import { expect, test } from "vitest";
-import { evidenceOf } from "../../../coding/console/server/review-evidence.ts";
-import type { Verdict } from "../../../coding/contract/review.ts";
-import { CHANGE as change, changeWith, stepsOf } from "../../coding/support/changes.ts";
+import { evidenceOf } from "../../../../coding/console/server/review-evidence.ts";
+import type { Verdict } from "../../../../coding/contract/review.ts";
+import { CHANGE as change, changeWith, stepsOf } from "../../support/changes.ts";
 
 const diff = (result: object) => ({ kind: "diff", input: { worktree: "work" }, result });
 const exec = (command: string, ok = true, worktree = "work") => ({

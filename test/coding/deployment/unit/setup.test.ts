@@ -2,17 +2,17 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
-import type { Checkout } from "../../../cli/deployment/checkout.ts";
-import { EnvFile } from "../../../cli/deployment/env-file.ts";
-import { managersOf, saveAnswers } from "../../../cli/deployment/setup/answers.ts";
-import { addPrograms, applyAnswers, managersOverlay } from "../../../coding/cli/deployment/compose-files.ts";
-import { interview } from "../../../coding/cli/deployment/interview.ts";
-import { parseOptions } from "../../../coding/cli/deployment/options.ts";
-import { presetsOf, withAgent, withTests } from "../../../coding/cli/deployment/personas.ts";
-import { NO_TERMINAL, type Questions } from "../../../coding/cli/deployment/questions.ts";
-import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
-import { EDIT_OPTION, PROGRAMS } from "../../../shared/agents/programs/programs.ts";
-import { checkoutWith } from "../support.ts";
+import type { Checkout } from "../../../../cli/deployment/checkout.ts";
+import { EnvFile } from "../../../../cli/deployment/env-file.ts";
+import { managersOf, saveAnswers } from "../../../../cli/deployment/setup/answers.ts";
+import { addPrograms, applyAnswers, managersOverlay } from "../../../../coding/cli/deployment/compose-files.ts";
+import { interview } from "../../../../coding/cli/deployment/interview.ts";
+import { parseOptions } from "../../../../coding/cli/deployment/options.ts";
+import { presetsOf, withAgent, withTests } from "../../../../coding/cli/deployment/personas.ts";
+import { NO_TERMINAL, type Questions } from "../../../../coding/cli/deployment/questions.ts";
+import { parsePersona } from "../../../../shared/agents/files/persona-file.ts";
+import { EDIT_OPTION, PROGRAMS } from "../../../../shared/agents/programs/programs.ts";
+import { checkoutWith } from "../../../deploy/support.ts";
 
 const FORGE = "https://git.example.com";
 const REQUIRED = [
