@@ -1,5 +1,6 @@
 /** Starts model agents with real runners, each with its own scripted model. */
 import { afterAll, beforeAll, onTestFinished } from "vitest";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, runnersOf } from "../../support/agents/runners.ts";
 import { type Script, startModel } from "../../support/models/stand-in.ts";
@@ -25,7 +26,7 @@ export function modelAgents() {
     await space.stop();
   });
 
-  return async (script: Script, persona: Record<string, any> = {}, provider?: Provider) => {
+  return async (script: Script, persona: Partial<Persona> = {}, provider?: Provider) => {
     const model = await startModel(script, provider);
     const name = `agent${(count += 1)}`;
     const { role = name } = persona;

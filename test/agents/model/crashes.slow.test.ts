@@ -62,7 +62,7 @@ async function ticketKilledAt(step: string | undefined, delayMs?: number) {
   // By name, because a role's request that is killed in its first moments waits a minute for the broker.
   const result = await (await space.session.request({ agent: "front" }, "I forgot my password.")).result();
   await killed;
-  if (step !== undefined) await expect.poll(() => pidOf("front"), POLL).not.toBe(pid);
+  await expect.poll(async () => (await pidOf("front")) !== pid, POLL).toBe(step !== undefined);
   // Each of the five stored replies counts once.
   expect(result).toMatchObject({ state: "answered", usage: { requests: 2, tokens: 550, unreported: { tokens: 0 } } });
   return result.text;
@@ -76,8 +76,11 @@ test("without a kill, each step runs once", async () => {
 
 test.each(STEPS)("a kill during %s repeats only that, and never the reset", { timeout: 150_000 }, async (step) => {
   const text = await ticketKilledAt(step);
-  if (step === "reset_password") expect([text, started]).toEqual([expect.stringContaining(UNKNOWN), STEPS]);
-  else expect([text, started]).toEqual(["reset for ann", repeating(step)]);
+  const isReset = step === "reset_password";
+  expect([text.startsWith(isReset ? UNKNOWN : "reset for ann"), started]).toEqual([
+    true,
+    isReset ? STEPS : repeating(step),
+  ]);
 });
 
 test.each(STEPS)(

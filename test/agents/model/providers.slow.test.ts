@@ -241,3 +241,19 @@ test("a redirect is not followed", async () => {
   expect(await ask("secret")).toMatchObject(failedWith(/HTTP 307/));
   expect(other.model.calls).toEqual([]);
 });
+
+test("a compatible server gets its model's reasoning back in the field that it has used, and the sender gets none", async () => {
+  const { ask, model } = await start(({ question, results }) => ({
+    extra: { [question]: "Hm." },
+    ...(results.length === 0 ? { calls: [["missing"]] } : { text: "done" }),
+  }));
+  for (const field of ["reasoning", "reasoning_content"]) {
+    expect((await ask(field)).text).toBe("done");
+    expect(model.calls.at(-1).body.messages[1]).toEqual({
+      role: "assistant",
+      content: null,
+      tool_calls: expect.anything(),
+      [field]: "Hm.",
+    });
+  }
+});

@@ -153,7 +153,7 @@ test("a peer's question reaches the sender, and the answer continues both conver
 });
 
 test("passes a file on to a peer, and only one of its conversation", async () => {
-  const peer = await start(({ messages }) => `got ${messages[0].files}`);
+  const peer = await start(({ messages }) => `got ${messages[0].files?.join()}`);
   const tool = `ask_${peer.role}`;
   const { ask } = await start(
     ({ results }) =>

@@ -1,7 +1,7 @@
 /** A help desk's MCP server, on the official SDK. As a program it serves standard input, and appends each call to `CALLS_FILE`. */
 import { once } from "node:events";
 import { appendFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { type IncomingMessage, type ServerResponse, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
@@ -42,7 +42,7 @@ export async function startItTools() {
       return tools.onCall(call);
     }),
   );
-  const server = createServer(async (request, response) => {
+  const respond = async (request: IncomingMessage, response: ServerResponse) => {
     const { method = "GET", headers } = request;
     tools.authorizations.add(headers.authorization);
     const body = method === "POST" ? await buffer(request) : null;
@@ -52,7 +52,8 @@ export async function startItTools() {
     response.writeHead(reply.status, Object.fromEntries(reply.headers));
     if (reply.body === null) response.end();
     else Readable.fromWeb(reply.body as never).pipe(response);
-  });
+  };
+  const server = createServer((request, response) => void respond(request, response));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
   const tools = {

@@ -6,7 +6,7 @@ import { json } from "node:stream/consumers";
 import { type Prompt, type Provider, type Reply, WIRES } from "./wire.ts";
 
 export type ModelCall = Prompt & {
-  readonly body: any;
+  readonly body: Record<string, unknown>;
   readonly headers: IncomingMessage["headers"];
   /** The text of the last user's message. */
   readonly question: string;
@@ -36,7 +36,7 @@ export async function startModel(script: Script, provider: Provider = "openai") 
   const calls: ModelCall[] = [];
 
   async function respond(request: IncomingMessage, response: ServerResponse) {
-    const body: any = await json(request);
+    const body = (await json(request)) as never;
     if (!wire.path.test(request.url ?? "")) return void response.writeHead(404).end("404 page not found");
     const closed = new AbortController();
     response.on("close", () => closed.abort());
@@ -63,7 +63,7 @@ export async function startModel(script: Script, provider: Provider = "openai") 
     }
     response.writeHead(200, { "content-type": "text/event-stream" });
     const { start, end } = wire.events({ tokens: TOKENS, ...reply });
-    const write = (event: any) =>
+    const write = (event: { type?: string }) =>
       response.write(`${provider === "anthropic" ? `event: ${event.type}\n` : ""}data: ${JSON.stringify(event)}\n\n`);
     start.forEach(write);
     if (reply.breaksOff === "reset") return void response.write("\n", () => response.destroy());

@@ -18,6 +18,8 @@ export type Prompt = {
 export type Reply = {
   readonly text?: string;
   readonly reasoning?: string;
+  /** Further fields of a first delta, which OpenAI-compatible servers add. */
+  readonly extra?: object;
   /** Text in place of the arguments is sent as it is. */
   readonly calls?: readonly (readonly [tool: string, args?: object | string])[];
   readonly stop?: "length" | "refusal";
@@ -93,9 +95,9 @@ const openai: Wire<OpenAI.ChatCompletionCreateParamsStreaming, Chunk> = {
       );
     }),
   }),
-  events: ({ text = "", calls = [], stop, tokens }) => ({
+  events: ({ text = "", calls = [], stop, tokens, extra }) => ({
     start: [
-      chunk({ role: "assistant" }),
+      chunk({ role: "assistant", ...extra }),
       ...halves(text).map((piece) => chunk(stop === "refusal" ? { refusal: piece } : { content: piece })),
       ...calls.flatMap(([name, args], index) => [
         chunk({
@@ -304,4 +306,4 @@ const google: Wire<GoogleRequest, GoogleEvent> = {
 };
 
 // The body's type depends on the provider.
-export const WIRES: Record<Provider, Wire<any, object>> = { openai, anthropic, google };
+export const WIRES: Record<Provider, Wire<never, object>> = { openai, anthropic, google };

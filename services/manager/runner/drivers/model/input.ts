@@ -38,5 +38,5 @@ export function responseFormatOf(
   if (schema === undefined || lastAttempt === undefined || !hasAnswered) return undefined;
   const properties = Object.entries(schema).map(([name, type]) => [name, { type: JSON_TYPES[type] ?? type }] as const);
   const ofFields = { type: "object", properties: Object.fromEntries(properties), required: Object.keys(schema) };
-  return { type: "json", schema: jsonSchema ?? (ofFields as object) };
+  return { type: "json", schema: jsonSchema ?? ofFields };
 }

@@ -27,6 +27,9 @@ export type PromptSettings = {
 
 type AssistantPart = Extract<LanguageModelV4Message, { role: "assistant" }>["content"][number];
 
+/** In the `providerData` of reasoning that an OpenAI-compatible server has sent in the field `reasoning`. */
+export const REASONING_FIELD = "inFieldReasoning";
+
 const NO_RESULT = "This call has no result, because its request ended first. It may or may not have had an effect.";
 
 export const modelSteps = (steps: readonly Step[]): ModelStep[] => steps.filter((step) => step.kind === "model");
@@ -98,7 +101,7 @@ function replyMessages(
         },
       ];
     // A model needs its reasoning only until it has answered, and another model cannot verify the signature.
-    const isNeeded = part.type === "text" ? part.text.trim() !== "" : isOpen && isSameModel;
+    const isNeeded = part.type === "text" ? part.text.trim() !== "" : isOpen && isSameModel && callsOf(step).length > 0;
     return isNeeded ? [{ type: part.type, text: part.text, ...options }] : [];
   });
   if (content.length === 0) return [];
@@ -118,10 +121,19 @@ function replyMessages(
   // Only a user's message can have images at every provider.
   const files = calls.flatMap((call) => resultOf(steps, call)?.files ?? []);
   return [
-    { role: "assistant", content },
+    withReasoningField(content),
     { role: "tool", content: results },
     ...(files.length === 0 ? [] : userMessage("The results above have these files.", files, settings)),
   ];
+}
+
+function withReasoningField(content: AssistantPart[]): LanguageModelV4Message {
+  const moved = content
+    .filter((part) => part.type === "reasoning")
+    .filter((part) => part.providerOptions?.[REASONING_FIELD] !== undefined);
+  if (moved.length === 0) return { role: "assistant", content };
+  const providerOptions = { openaiCompatible: { reasoning: moved.map(({ text }) => text).join("") } };
+  return { role: "assistant", content: content.filter(({ type }) => type !== "reasoning"), providerOptions };
 }
 
 /** One provider's ids can have characters or a length that another refuses. */

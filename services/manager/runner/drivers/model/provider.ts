@@ -8,7 +8,9 @@ import type {
 } from "@ai-sdk/provider";
 import type { ModelApi } from "../../../../../shared/agents/programs/model-api.ts";
 import type { ModelStep, ToolCall } from "../../../../../shared/requests/contract/conversations.ts";
+import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { streamingFetch } from "./http.ts";
+import { REASONING_FIELD } from "./messages.ts";
 
 type Text = Exclude<ModelStep["content"][number], ToolCall>;
 
@@ -33,7 +35,11 @@ export async function openLanguageModel({ provider, url, model, key }: ModelApi)
   const isOpenAi = /(?:^|\.)openai\.(?:azure\.)?com$/.test(new URL(url).hostname);
   return createOpenAICompatible({
     ...settings,
-    name: "openaiCompatible",
+    name: "compatible",
+    metadataExtractor: {
+      extractMetadata: () => Promise.resolve(undefined),
+      createStreamExtractor: noticeReasoningField,
+    },
     includeUsage: true,
     supportsStructuredOutputs: true,
     transformRequestBody: ({ max_tokens: limit, ...body }) => ({
@@ -41,6 +47,18 @@ export async function openLanguageModel({ provider, url, model, key }: ModelApi)
       [isOpenAi ? "max_completion_tokens" : "max_tokens"]: limit as unknown,
     }),
   })(model);
+}
+
+/** A server takes its model's reasoning back only in the field in which it has sent it. The library knows only `reasoning_content`. */
+function noticeReasoningField() {
+  let isNamedReasoning = false;
+  return {
+    processChunk: (chunk: unknown): void => {
+      const delta = at(chunk, "choices", "0", "delta");
+      isNamedReasoning ||= Boolean(at(delta, "reasoning")) && !at(delta, "reasoning_content");
+    },
+    buildMetadata: () => (isNamedReasoning ? { [REASONING_FIELD]: {} } : undefined),
+  };
 }
 
 export async function streamReply(
@@ -80,6 +98,8 @@ export async function streamReply(
   }
   if (end?.finishReason.raw === undefined) throw new Error("its reply ended before it was complete");
 
+  if (end.providerMetadata?.[REASONING_FIELD] !== undefined)
+    for (const part of content) if (part.type === "reasoning") part.providerData = { [REASONING_FIELD]: {} };
   const stoppedEarly = earlyStopOf(end.finishReason);
   return {
     // The arguments of a call that was cut short can be valid and still incomplete.

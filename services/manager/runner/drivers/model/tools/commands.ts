@@ -1,5 +1,4 @@
 /** One tool for each command that the persona's `capabilities` allow at a service. */
-import type { JSONSchema7 } from "@ai-sdk/provider";
 import { retry } from "../../../../../../shared/core/async/retry.ts";
 import { Outcome, isUnreachable, toCotalError } from "../../../../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../../../../shared/core/contract/json.ts";
@@ -9,7 +8,15 @@ import { createValidators } from "../../../../../../shared/endpoints/contract/sc
 import { endpointCapabilities, grantsCommand } from "../../../../../../shared/endpoints/contract/wire/capabilities.ts";
 import { asCommandCall } from "../../../permissions/tool-call.ts";
 import { Outage } from "../failures.ts";
-import { type CallContext, type Tool, type ToolHost, type ToolResult, unknownOutcome, withoutDialect } from "./tool.ts";
+import {
+  type CallContext,
+  type JsonSchema,
+  type Tool,
+  type ToolHost,
+  type ToolResult,
+  unknownOutcome,
+  withoutDialect,
+} from "./tool.ts";
 
 const validators = createValidators();
 
@@ -32,11 +39,12 @@ export async function listCommands({ session, launch }: ToolHost, endpoint: stri
 function commandTool(endpoint: string, { command, input }: ResolvedCommand): Tool {
   const { name, effect } = command;
   const { inputSchema, valueOf } = asArguments(input);
+  const { description } = inputSchema;
   const isAction = command.class === "journal";
   const onlyReads = effect === "read";
   return {
     name,
-    description: inputSchema.description ?? `The command ${name} of ${endpoint}.`,
+    description: typeof description === "string" ? description : `The command ${name} of ${endpoint}.`,
     inputSchema,
     check: (args) => {
       const problems = validators.of(input).check(valueOf(args));
@@ -103,7 +111,7 @@ function failureOf(thrown: unknown, onlyReads: boolean): ToolResult {
 }
 
 type CommandArguments = {
-  readonly inputSchema: JSONSchema7;
+  readonly inputSchema: JsonSchema;
   readonly valueOf: (args: Readonly<Record<string, unknown>>) => unknown;
 };
 
@@ -121,14 +129,12 @@ function asArguments({ root, members }: SchemaClosure): CommandArguments {
     });
 
   const schema = withoutDialect(moved(own, isWrapped ? "#/properties/value" : "#") as Record<string, unknown>);
-  const outer: JSONSchema7 = isWrapped
-    ? { type: "object", properties: { value: schema }, required: ["value"] }
-    : schema;
+  const outer: JsonSchema = isWrapped ? { type: "object", properties: { value: schema }, required: ["value"] } : schema;
   const others = [...members].filter(([digest]) => digest !== root.digest);
   const definitions = others.map(
     ([digest, { value }]) => [digest.slice(-12), moved(value, pointerOf(digest))] as const,
   );
-  const $defs = { ...outer.$defs, ...Object.fromEntries(definitions) } as NonNullable<JSONSchema7["$defs"]>;
+  const $defs = { ...(outer["$defs"] as object | undefined), ...Object.fromEntries(definitions) };
   return {
     inputSchema: others.length === 0 ? outer : { ...outer, $defs },
     valueOf: (args) => (isWrapped ? args["value"] : args),

@@ -58,9 +58,19 @@ function toolOf(server: Server, tool: McpTool): Tool {
     check: (args) => (check ??= checkOf(tool))(args),
     guard: { call: asMcpCall({ toolCallId: "" }, { server: server.name, tool: name }) },
     repeat: isSafe ? "safe" : "never",
-    prepare: async () => void (await server.connection.open()),
+    prepare: (context) => waitUntilUp(server, context),
     run: (args, context) => callTool(server, tool, args, context, isSafe),
   };
+}
+
+/** Any other failure becomes the call's result. */
+async function waitUntilUp({ connection }: Server, { signal, timings, turn }: CallContext): Promise<void> {
+  const isUp = (): Promise<boolean> =>
+    connection.open().then(
+      () => true,
+      (thrown: unknown) => !(thrown instanceof Outage),
+    );
+  if (!(await isUp())) await turn.wait(retry({ until: Boolean, delay: timings.retryMs, signal }, isUp));
 }
 
 /** This spares an approver a call that would fail. The server checks each call itself, also if its schema is of no use here. */

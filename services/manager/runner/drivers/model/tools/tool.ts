@@ -1,5 +1,4 @@
 /** A tool of a model agent, and what its calls depend on. */
-import type { JSONSchema7 } from "@ai-sdk/provider";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { z } from "zod";
 import type { SenderFilter } from "../../../../../../shared/messaging/contract/accept-from.ts";
@@ -32,6 +31,8 @@ export type CallContext = ToolHost & {
   readonly countCalls: (change: 1 | -1) => void;
 };
 
+export type JsonSchema = Readonly<Record<string, unknown>>;
+
 export type Arguments = Readonly<Record<string, unknown>>;
 
 export type ToolResult = Pick<ResultStep, "outcome" | "text" | "files">;
@@ -39,7 +40,7 @@ export type ToolResult = Pick<ResultStep, "outcome" | "text" | "files">;
 export type Tool = {
   readonly name: string;
   readonly description: string;
-  readonly inputSchema: JSONSchema7;
+  readonly inputSchema: JsonSchema;
   /** Returns what is wrong with the arguments. */
   readonly check: (args: Arguments) => string | undefined;
   /** Set if the persona's permissions decide on its calls. `onlyReads` spares them the approval, unless a rule asks for one. */
@@ -58,7 +59,7 @@ export type Tool = {
 };
 
 /** A provider does not need to be told the schema's dialect, and some refuse it. */
-export function withoutDialect({ $schema: _dialect, ...schema }: Readonly<Record<string, unknown>>): JSONSchema7 {
+export function withoutDialect({ $schema: _dialect, ...schema }: JsonSchema): JsonSchema {
   return schema;
 }
 

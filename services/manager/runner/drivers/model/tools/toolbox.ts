@@ -70,11 +70,13 @@ function remembering({ permissions, transcript }: ToolHost, { name, list }: Sour
     }
     return known;
   };
-  return {
-    name,
-    list: async () =>
-      known !== undefined && performance.now() - listedAt < RELIST_MS ? known : (listing ??= refresh()),
+  const current = async (): Promise<readonly Tool[]> => {
+    if (known === undefined) return (listing ??= refresh());
+    // A server that hangs must not hold up a round that may not need it.
+    if (performance.now() - listedAt > RELIST_MS) listing ??= refresh();
+    return known;
   };
+  return { name, list: current };
 }
 
 /** For a tool whose own name is taken, or is one that a provider would refuse. */
