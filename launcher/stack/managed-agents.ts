@@ -60,10 +60,14 @@ export const variablesEnv = (state: string, key: CurveKey): Record<string, strin
 /** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string, spaces = knownSpaces(state)): Promise<void> {
   const directories = spaces.flatMap((space) => agentDirectories(state, space));
+  // Model agents share a process.
+  const terminations = new Map<string, Promise<boolean>>();
+  const terminateOnce = (runner: ProcessIdentity): Promise<boolean> =>
+    terminations.getOrInsertComputed(JSON.stringify(runner), () => terminateProcess(runner, GRACE_MS));
   await Promise.all(
     directories.map(async (directory) => {
       const runner = ProcessIdentity.safeParse(parseJson(readIfThere(join(directory, "runner.json")) ?? "")).data;
-      if (runner !== undefined) await terminateProcess(runner, GRACE_MS);
+      if (runner !== undefined) await terminateOnce(runner);
       await killLeftovers(directory);
     }),
   );

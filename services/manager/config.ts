@@ -91,7 +91,7 @@ const SETTINGS = {
     env: "COTAL_MANAGER_CAPACITY",
     schema: wholeNumber(0, 500),
     default: 64,
-    doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
+    doc: "Maximum number of agents per space on this manager. Model agents that start no program have their own maximum: 16 times this, and at most 1,000. Lowering it stops no agent.",
     example: "8",
   }),
   standbySeconds: setting({

@@ -27,6 +27,7 @@ import type { HostApi } from "./host-api.ts";
 import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
 import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
+import { inSlots } from "./host/slotless.ts";
 import { holdingSlots } from "./host/standby.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
@@ -148,7 +149,7 @@ function startHosting(
   });
   void repeatMaintenance(context, SAMPLE_MS, () => {
     // A spawn can take the slots of failed runs, so they must not raise the alert about full managers.
-    const ofFailedRuns = holdingSlots(agents.all()).filter(({ givesWay }) => givesWay);
+    const ofFailedRuns = holdingSlots(inSlots(agents.all())).filter(({ givesWay }) => givesWay);
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
       agents.slots.free() + ofFailedRuns.length,

@@ -9,6 +9,7 @@ import { type ActorPermissions, excessDelegation } from "../../../services/auth/
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../../shared/agents/files/defined-persona.ts";
 import { NOT_FOUND, fallbackProblem } from "../../../shared/agents/programs/fallback.ts";
 import { type LaunchFinding, groupFindings } from "../../../shared/agents/programs/launch-check.ts";
+import { slotlessCapacity, startsPrograms } from "../../../shared/agents/programs/slots.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Agents } from "../../../shared/sdk/agents/agents.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
@@ -103,14 +104,23 @@ async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]):
 
 /** A holder that drains frees its slot only after the new agents have started. */
 function checkCapacity(hosts: readonly ManagerInfo[], changes: readonly TeamChange[]): void {
+  const starts = changes.filter(isStart);
+  const programs = starts.filter(({ persona, text = "" }) =>
+    startsPrograms(parsePersona(text, `${persona}.md`).persona),
+  );
   const freed = (id: string): number =>
     changes.filter(({ action, running }) => ["stop", "replace"].includes(action) && running?.manager === id).length;
   const free = hosts.reduce((sum, host) => sum + Math.max(0, host.capacity - host.agents + freed(host.instanceId)), 0);
-  const needed = changes.filter(isStart).length;
+  const slotless = hosts.reduce((sum, { capacity }) => sum + slotlessCapacity(capacity), 0);
+  assertCapacity(programs.length, "agent", free);
+  assertCapacity(starts.length - programs.length, "model agent", slotless);
+}
+
+function assertCapacity(needed: number, noun: string, free: number): void {
   if (needed <= free) return;
   throw refuse(
     ErrorCode.ResourceExhausted,
-    `the team has ${plural(needed, "agent")} to start, but there is capacity for ${free}`,
+    `the team has ${plural(needed, noun)} to start, but there is capacity for ${free}`,
     "despawn other agents, or raise COTAL_MANAGER_CAPACITY",
   );
 }

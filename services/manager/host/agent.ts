@@ -110,7 +110,7 @@ export class Agent {
     const persona = currentPersona(this.record);
     const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
     const status = runner?.status() ?? readStatus(this.directory);
-    const hasProgram = persona.agent !== "a2a" || persona.command !== undefined;
+    const hasProgram = persona.agent !== "model" && (persona.agent !== "a2a" || persona.command !== undefined);
     const failedStarts = this.#state() === "restarting" ? this.failedStarts : undefined;
     return {
       name,

@@ -10,6 +10,7 @@ import { advanceLaunch, advanceName, agentIdOf, claimLaunch, claimName } from ".
 import type { HostContext } from "./context.ts";
 import { stopProcess } from "./processes.ts";
 import { planSpawn } from "./spawn-plan.ts";
+import { inSlots, needsSlot, slotlessRoom } from "./slotless.ts";
 import { type Occupant, Slots } from "./slots.ts";
 import { occupantOf } from "./standby.ts";
 import { supervise } from "./supervisor.ts";
@@ -21,6 +22,8 @@ export type HostedAgents = {
   readonly ended: (agentId: string) => EndedAgent | undefined;
   /** Starts the goal's agent, at most once. Returns false if this manager is full or another has claimed the goal. */
   readonly admit: (goal: SpawnGoal) => Promise<boolean>;
+  /** How many agents like this planned one may start now. */
+  readonly roomFor: (record: AgentRecord) => number;
   /** Stores a record and supervises its agent. */
   readonly add: (record: AgentRecord) => void;
   /** Runs `task` while no agent is being admitted. */
@@ -50,10 +53,13 @@ export function hostAgents(context: HostContext): HostedAgents {
   const admit = async (goal: SpawnGoal): Promise<boolean> => {
     const agentId = agentIdOf(goal);
     if (agents.has(agentId) || hosted.ended(agentId) !== undefined) return true;
-    if (hosted.slots.freeFor(goal.args) === 0) return false;
-    admitting = [{ run: goal.args.run, isOnStandby: false }];
+    const record = await planSpawn(context, goal).catch((thrown: unknown) => {
+      hosted.slots.dequeueSpawn(goal.args);
+      throw thrown;
+    });
+    if (hosted.roomFor(record) === 0) return false;
+    if (needsSlot(context, record)) admitting = [{ run: goal.args.run, isOnStandby: false }];
     hosted.slots.dequeueSpawn(goal.args);
-    const record = await planSpawn(context, goal);
     assertWorktreeFree(record, hosted.all());
     const phase = await claimLaunch(context, goal);
     if (phase === undefined) return false;
@@ -69,13 +75,15 @@ export function hostAgents(context: HostContext): HostedAgents {
   const hosted: HostedAgents = {
     slots: new Slots({
       ...context,
-      occupants: () => [...hosted.all().map(occupantOf), ...admitting],
+      occupants: () => [...inSlots(hosted.all()).map(occupantOf), ...admitting],
       hasRunEnded: context.state.hasRunEnded,
     }),
     all: () => [...agents.values()].filter(({ isRemoved }) => !isRemoved),
     get: (agentId) => (agents.get(agentId)?.isRemoved === false ? agents.get(agentId) : undefined),
     ended: (agentId) => files.ended().find((agent) => agent.agentId === agentId),
     admit: (goal) => hosted.exclusively(() => admit(goal).finally(() => (admitting = []))),
+    roomFor: (record) =>
+      needsSlot(context, record) ? hosted.slots.freeFor(record.goal.args) : slotlessRoom(context, hosted.all()),
     add: (record) => {
       const agent = new Agent(context, record);
       // Writes the record to disk unchanged.

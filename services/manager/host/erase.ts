@@ -162,6 +162,8 @@ function sharedConversation(address: string, name: string, persona: Persona): Re
 function programData(address: string, name: string, preset: string | undefined): Remainder {
   if (preset === "a2a")
     return outside("remote-server", address, `The A2A server of ${name} has its own A2A tasks`, "ask its operator");
+  if (preset === "model")
+    return outside("model-provider", address, `The model provider of ${name} may keep what it was sent`, "ask it");
   if (preset === "program")
     return outside(
       "program",

@@ -15,6 +15,7 @@ import { beginDrain } from "./drain.ts";
 import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
 import { slotOperations } from "./slot-operations.ts";
+import { inSlots } from "./slotless.ts";
 import { AutomaticStandby } from "./run-agents/automatic-standby.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { endStandby, enterStandby, holdingSlots, requestWake } from "./standby.ts";
@@ -51,13 +52,14 @@ export function hostOperations(
     ...slotOperations(context, agents),
     offer: async (goal) => {
       // This throws if this manager cannot run the persona.
-      const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
+      const planned = await planSpawn(context, goal);
+      const sandbox = sandboxOf(planned.persona) !== undefined;
       const { run } = goal.args;
       const hasRun = run !== undefined && hasAgentOf(run);
-      const hasRoom = (): boolean => agents.slots.freeFor(goal.args) > 0;
+      const hasRoom = (): boolean => agents.roomFor(planned) > 0;
       if (!hasRoom()) await agents.slots.releaseEnded("without-agents");
       await automaticStandby.makeRoom(hasRoom);
-      return { freeSlots: agents.slots.freeFor(goal.args), hasRun, sandbox };
+      return { freeSlots: agents.roomFor(planned), hasRun, sandbox };
     },
     launch: (goal) => launch(agents, goal),
     find: ({ agentId, uid }) => {
@@ -74,9 +76,9 @@ export function hostOperations(
     steer: ({ agentId, ...message }) =>
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
     control: (args) => control(needed(agents, args.agentId), args),
-    planUpdate: ({ agentId }) => planUpdate(running(agents, agentId)),
+    planUpdate: ({ agentId }) => planUpdate(running(agents, agentId), agents),
     update: async (args) => {
-      await beginUpdate(running(agents, args.agentId), args);
+      await beginUpdate(running(agents, args.agentId), args, agents);
       return needed(agents, args.agentId).info();
     },
     membership: (args) => changeMembership(needed(agents, args.agentId), args),
@@ -111,7 +113,7 @@ export function hostOperations(
       const addedFields = await added?.status();
       const queuedTasks = agents.slots.queued().length;
       // The agents of failed runs give way to a spawn, so they do not make the manager full.
-      const occupying = holdingSlots(agents.all()).filter(({ givesWay }) => !givesWay);
+      const occupying = holdingSlots(inSlots(agents.all())).filter(({ givesWay }) => !givesWay);
       return {
         ...summarise(context, occupying.length, infos(true)),
         ...(queuedTasks > 0 && { queuedTasks }),

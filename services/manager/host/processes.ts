@@ -10,6 +10,7 @@ import { relayPermissionRequests } from "./approvals.ts";
 import { currentPersona, fallbackLaunch } from "./fallback.ts";
 import { switchWhenQuotaEnds } from "./fallback-switch.ts";
 import { usesBaseInstructions } from "../../../shared/agents/programs/presets/preset.ts";
+import { startsPrograms } from "../../../shared/agents/programs/slots.ts";
 import { installTranscript } from "../runner/resume.ts";
 import type { Workplace } from "./worktrees.ts";
 
@@ -30,7 +31,7 @@ export async function adoptProcess(agent: Agent): Promise<void> {
 /** A runner of an earlier release gives all senders one conversation, unless its persona says otherwise. */
 function restartIfItMixesSenders(agent: Agent, runner: Runner): void {
   const { agent: preset, conversations } = currentPersona(agent.record);
-  if (conversations !== undefined || preset === "program" || preset === "a2a") return;
+  if (conversations !== undefined || preset === "program" || preset === "a2a" || preset === "model") return;
   if (runner.status().keepsSendersApart !== true && agent.record.restart === undefined)
     agent.save({ restart: { fresh: false } });
 }
@@ -44,7 +45,7 @@ export async function startProcess(agent: Agent): Promise<void> {
   }
   agent.save({ launches: launches + 1 });
   const { persona, cwd, checkout, group, worktree, readBase } = workplaceOf(agent);
-  const user = agent.context.users?.acquire(agent.directory, group);
+  const user = startsPrograms(persona) ? agent.context.users?.acquire(agent.directory, group) : undefined;
   const place = { ...agent.context.place, checkout };
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
   const base = usesBaseInstructions(persona) ? await readBase?.() : undefined;

@@ -3,6 +3,7 @@ import type { HostApi, HostArgs, HostResult } from "../host-api.ts";
 import type { HostedAgents } from "./agents.ts";
 import type { HostContext } from "./context.ts";
 import { SAMPLE_MS, repeatMaintenance } from "./maintenance.ts";
+import { needsSlot } from "./slotless.ts";
 import { planSpawn } from "./spawn-plan.ts";
 
 /** A run whose agents have all been idle for this long is taken to be waiting only for its spawn. */
@@ -30,13 +31,17 @@ export function slotOperations(
 
 async function queueSpawn(
   context: HostContext,
-  { slots, all }: HostedAgents,
+  { slots, all, roomFor }: HostedAgents,
   { goal, since }: HostArgs<"queueSpawn">,
 ): Promise<HostResult<"queueSpawn">> {
   const { run = "", name = "" } = goal.args;
   const isQueued = slots.queued().some((each) => "name" in each && each.run === run && each.name === name);
   // This throws if this manager cannot run the persona.
-  if (!isQueued) await planSpawn(context, goal);
+  const planned = isQueued ? undefined : await planSpawn(context, goal);
+  if (planned !== undefined && !needsSlot(context, planned)) {
+    if (context.capacity === 0) return { slot: "never", ahead: 0 };
+    return { slot: roomFor(planned) > 0 ? "free" : "later", ahead: 0 };
+  }
   const ahead = slots.queueSpawn({ owner: goal.caller.principal.owner, run, name, since });
   if (slots.freeFor(goal.args) > 0) return { slot: "free", ahead };
   const fillsManager = slots.usage().of(run).inShare >= context.capacity;

@@ -8,6 +8,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { WAIT_MS } from "../host-api.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
+import { needsSlot } from "./slotless.ts";
 import type { Occupant, Slots } from "./slots.ts";
 
 /** False for a pool worker that `activator.ts` has stopped, which keeps its slot. */
@@ -56,7 +57,8 @@ export function requestWake(agent: Agent): void {
 /** Has the supervisor start a queued agent, if that is possible now. */
 export function endStandby(agent: Agent, slots: Slots): void {
   // A runner that is still stopping must not be given the turn.
-  if (agent.queuedSince === undefined || !hasStopped(agent) || !slots.mayWake(occupantOf(agent))) return;
+  if (agent.queuedSince === undefined || !hasStopped(agent)) return;
+  if (needsSlot(agent.context, agent.record) && !slots.mayWake(occupantOf(agent))) return;
   agent.isWaking = agent.record.automaticStandby !== undefined;
   agent.save({ standby: "ending", standsByForTurn: undefined, automaticStandby: undefined });
   agent.wakeRequest = undefined;

@@ -20,7 +20,8 @@ import {
 } from "../../../shared/core/contract/errors.ts";
 import { dashForm } from "../../../shared/core/contract/principals.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
-import type { Failure } from "../runner/control/protocol.ts";
+import type { Failure, RunnerStatus } from "../runner/control/protocol.ts";
+import { readStatus } from "../runner/files.ts";
 import { readTranscript, shorten } from "../runner/transcript.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
@@ -44,6 +45,8 @@ const VARIABLES_CHECK_MS = 500;
 /** How much of an ended agent's log is kept. */
 const LOG_TAIL = { entries: 20, characters: 500 };
 const UNEXPLAINED_EXIT = { code: ErrorCode.FailedPrecondition, message: "its runner was stopped by a signal" };
+/** A new agent fails if the shared process is lost during this many of its starts. */
+const MAX_LOST_STARTS = 3;
 const BY_MANAGER = { by: "manager" };
 
 const credentialOf = (record: AgentRecord) => ({
@@ -211,8 +214,9 @@ async function launch(agent: Agent): Promise<void> {
   const digest = credentialDigest(agent.context, agent.record);
   if (digest !== agent.record.credentialDigest) agent.save({ credentialDigest: digest });
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
-  // That takes seconds, so it is skipped for an agent that was only stopped while idle.
-  if (launches > 0 && agent.record.standby === undefined)
+  // That takes seconds, so it is skipped for an agent that was only stopped while idle. It is also skipped after a runner
+  // in the shared process, which gives no program its credential, and whose hundreds of agents can restart together.
+  if (launches > 0 && agent.record.standby === undefined && readStatus(agent.directory).shared === undefined)
     await agent.context.identities.takeOver(credentialOf(agent.record));
   if (!isLeaving(agent)) await startProcess(agent);
 }
@@ -234,7 +238,22 @@ async function monitor(agent: Agent): Promise<void> {
   }
   if (process?.exit === undefined || context.closing.aborted) return;
   agent.process = undefined;
-  if (!isToldToStop()) handleExit(agent, process.exit.failure ?? UNEXPLAINED_EXIT, process.isReady);
+  if (isToldToStop()) return;
+  const failure = process.exit.failure ?? UNEXPLAINED_EXIT;
+  if (!restartsWithoutBlame(agent, process.exit)) return handleExit(agent, failure, process.isReady);
+  if (process.isReady) {
+    context.telemetry.crashed();
+    agent.save({ restarts: agent.record.restarts + 1 });
+  }
+  // `supervise` starts it again, with a delay that grows if this keeps happening.
+  throw new CotalError(ErrorCode.Unavailable, failure.message);
+}
+
+/** The end of the shared process does not count as a crash of each agent in it, unless that may never restart. */
+function restartsWithoutBlame({ record }: Agent, { shared, wasLost, failure }: RunnerStatus): boolean {
+  if (shared === undefined || (failure !== undefined && wasLost !== true)) return false;
+  if (!record.hasBeenReady && record.launches >= MAX_LOST_STARTS) return false;
+  return restartPolicy(record.persona.supervise, record.goal.args.supervise).maxRestarts > 0;
 }
 
 function handleExit(agent: Agent, failure: Failure, wasReady: boolean): void {

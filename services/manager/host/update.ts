@@ -10,6 +10,8 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { AgentRecord, Fallback } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
+import type { HostedAgents } from "./agents.ts";
+import { needsSlot } from "./slotless.ts";
 import { planSpawn } from "./spawn-plan.ts";
 
 /** What an agent with this persona may do in its space. */
@@ -18,13 +20,17 @@ export function permissionsOf(persona: Persona): HostResult<"planUpdate">["permi
   return { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
 }
 
-export async function planUpdate(agent: Agent): Promise<HostResult<"planUpdate">> {
-  const { personaVersion, persona } = await planAgain(agent);
+export async function planUpdate(agent: Agent, agents: HostedAgents): Promise<HostResult<"planUpdate">> {
+  const { personaVersion, persona } = await planAgain(agent, agents);
   return { version: personaVersion, permissions: permissionsOf(persona) };
 }
 
-export async function beginUpdate(agent: Agent, { version, by }: HostArgs<"update">): Promise<void> {
-  const { persona, personaVersion, cwd, fallback } = await planAgain(agent);
+export async function beginUpdate(
+  agent: Agent,
+  { version, by }: HostArgs<"update">,
+  agents: HostedAgents,
+): Promise<void> {
+  const { persona, personaVersion, cwd, fallback } = await planAgain(agent, agents);
   const { record, context } = agent;
   if (personaVersion !== version)
     throw notExecuted(ErrorCode.Conflict, `the persona of ${record.name} has just been changed again`, "try again");
@@ -49,9 +55,16 @@ const switchesAfterUpdate = (fallback: Fallback | undefined): number =>
   fallback === undefined ? 0 : fallback.switches + Number(fallback.current !== 0);
 
 /** Returns the record that the agent's spawn would have now. */
-async function planAgain({ context, record }: Agent): Promise<AgentRecord> {
+async function planAgain({ context, record }: Agent, agents: HostedAgents): Promise<AgentRecord> {
   const { goal, worktree, name } = record;
   const planned = await planSpawn(context, { ...goal, args: { ...goal.args, resume: undefined } });
+  if (needsSlot(context, planned) && !needsSlot(context, record) && agents.roomFor(planned) === 0) {
+    throw notExecuted(
+      ErrorCode.ResourceExhausted,
+      `the new persona of ${name} starts a program, and its manager has no free slot`,
+      "despawn an agent, or raise COTAL_MANAGER_CAPACITY",
+    );
+  }
   if (planned.worktree?.path === worktree?.path) return planned;
   throw notExecuted(
     ErrorCode.FailedPrecondition,

@@ -42,11 +42,11 @@ export function orphanRepair(
 
   /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
   const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {
-    const hasSlot = agents.slots.freeFor(claimant.args) > 0;
-    // Waiting runs can have many more agents than there are slots.
-    const mayStandBy = claimant.args.run !== undefined && context.capacity > 0;
-    if (!hasSlot && !mayStandBy) return;
+    if (context.capacity === 0) return;
     const record = { ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true };
+    const hasSlot = agents.roomFor(record) > 0;
+    // Waiting runs can have many more agents than there are slots.
+    if (!hasSlot && claimant.args.run === undefined) return;
     agents.add(hasSlot ? record : { ...record, ...automaticStandbyFields(0) });
   };
 

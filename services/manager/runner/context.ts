@@ -1,4 +1,4 @@
-/** What the parts of a runner process share. */
+/** What the parts of a runner share. */
 import type { AttachFrame, Commands, RunnerInput, Timings } from "./control/protocol.ts";
 import type { ReplyStream } from "./control/socket.ts";
 import type { Preset } from "../../../shared/agents/programs/presets/preset.ts";
@@ -13,9 +13,11 @@ export type RunnerContext = RunnerInput & {
   readonly transcript: Transcript;
   /** Aborted when the runner starts to stop. */
   readonly stopping: AbortSignal;
+  /** Aborted when it has stopped. Its process may go on, and another runner may then have its directory. */
+  readonly ended: AbortSignal;
   /** Stops the runner with an error. The manager decides whether to start another. */
   readonly fail: (thrown: unknown) => void;
-  /** Registers work for when the runner stops. All of it runs concurrently. */
+  /** Registers work for when the runner stops. All of it runs concurrently, and at once if it has stopped. */
   readonly onStop: (release: (how: StopReason) => Promise<void>) => void;
 };
 

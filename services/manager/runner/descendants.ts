@@ -2,13 +2,15 @@
  * Finds and kills everything that an agent program started, including processes that left its process group.
  *
  * Node cannot become a subreaper, so a runner gives its program a marker that descendants inherit. The marker is a
- * digest of the runner's identity, so `runner.json` is enough to find them after a crash. Nothing is polled.
+ * digest of the runner's identity, so `runner.json` is enough to find them after a crash. Nothing is polled. In the
+ * process that model agents share, the digest also covers the agent's directory.
  *
  * Invariant: a process is the agent's only if it has the marker, or if its parent or its session's leader is.
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
+import { resolve } from "node:path";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import {
@@ -25,16 +27,22 @@ import { AgentFile, readJson, readStatus } from "./files.ts";
 
 /** Codex hides variables whose names contain KEY, SECRET or TOKEN from its commands. */
 const VARIABLE = "COTAL_AGENT_MARKER";
+const PRLIMIT = "/usr/bin/prlimit";
 const KILL_MS = 2000;
 const RESCAN_MS = 20;
 const PS_ROW = /^ *(\d+) +(\d+) +(\d+) +(\S+) +(\S+ +\S+ +\d+ [\d:]+ \d+)(.*)$/gm;
+
+/** `dir` is set for a runner in the shared process. */
+type Ancestor = ProcessIdentity & { readonly dir?: string };
+type CommandLine = { readonly file: string; readonly args: readonly string[] };
 
 export type Descendant = ProcessIdentity & ProcessStat;
 type Listed = Descendant & { readonly isMarked: boolean };
 
 /** A number of up to 62 bits, which is too large to matter as a limit. */
-export function markerOf({ pid, start, boot }: ProcessIdentity): string {
-  return String(createHash("sha256").update(`${pid} ${start} ${boot}`).digest().readBigUInt64BE() >> 2n);
+export function markerOf({ pid, start, boot, dir }: Ancestor): string {
+  const name = `${pid} ${start} ${boot}${dir === undefined ? "" : ` ${dir}`}`;
+  return String(createHash("sha256").update(name).digest().readBigUInt64BE() >> 2n);
 }
 
 /** Call in the runner before it starts its program. Returns the variables to add to the program's environment. */
@@ -49,11 +57,20 @@ export function markDescendants(): Record<string, string> {
   return { [VARIABLE]: marker };
 }
 
+/** Like `markDescendants`, for the shared process, whose own limit every agent's processes would inherit. */
+export function markCommand(dir: string, line: CommandLine): CommandLine & { readonly env: Record<string, string> } {
+  const marker = markerOf({ ...ownIdentity(), dir });
+  const env = { [VARIABLE]: marker };
+  if (!hasProcFiles() || !existsSync(PRLIMIT)) return { ...line, env };
+  return { file: PRLIMIT, args: [`--locks=${marker}:`, "--", line.file, ...line.args], env };
+}
+
+/** Kills what one agent of this shared process has left running. Returns the processes that survive. */
+export const killSharedDescendants = (dir: string): Promise<Descendant[]> =>
+  killDescendants({ ...ownIdentity(), dir }, []);
+
 /** `known` are processes that are the agent's if they are still running, with or without the marker. */
-export async function findDescendants(
-  runner: ProcessIdentity,
-  known: readonly ProcessIdentity[],
-): Promise<Descendant[]> {
+export async function findDescendants(runner: Ancestor, known: readonly ProcessIdentity[]): Promise<Descendant[]> {
   if (runner.boot !== bootId()) return [];
   const listed = hasProcFiles() ? listFromProc(runner) : await listFromPs(runner);
   const others = listed.filter(({ pid }) => pid !== process.pid);
@@ -80,10 +97,7 @@ export function signalEach(processes: readonly ProcessIdentity[], signal: NodeJS
 }
 
 /** Searches again after each round, because a process can fork before it dies. Returns those that survive. */
-export async function killDescendants(
-  runner: ProcessIdentity,
-  known: readonly ProcessIdentity[],
-): Promise<Descendant[]> {
+export async function killDescendants(runner: Ancestor, known: readonly ProcessIdentity[]): Promise<Descendant[]> {
   const deadline = performance.now() + KILL_MS;
   let found = await findDescendants(runner, known);
   while (found.length > 0) {
@@ -98,11 +112,13 @@ export async function killDescendants(
 /** Kills what the last runner of the agent's directory left running. Call it only after that runner has exited. */
 export async function killLeftovers(dir: string): Promise<void> {
   const runner = readJson<ProcessIdentity>(dir, AgentFile.Runner);
-  const { program } = readStatus(dir);
-  if (runner !== undefined) await killDescendants(runner, program === undefined ? [] : [program]);
+  if (runner === undefined) return;
+  const { program, shared } = readStatus(dir);
+  if (shared === undefined) await killDescendants(runner, program === undefined ? [] : [program]);
+  else if (shared.hasServers) await killDescendants({ ...runner, dir: resolve(dir) }, []);
 }
 
-function listFromProc(runner: ProcessIdentity): Listed[] {
+function listFromProc(runner: Ancestor): Listed[] {
   const marker = markerOf(runner);
   const limit = new RegExp(`^Max file locks +${marker} `, "m");
   const pids = readdirSync("/proc").map(Number).filter(Number.isInteger);
@@ -120,7 +136,7 @@ function listFromProc(runner: ProcessIdentity): Listed[] {
 const readProc = (pid: number, name: string): string => tryReadFile(`/proc/${pid}/${name}`, "latin1") ?? "";
 
 /** The `ps` of macOS does not report sessions, so the process group takes their place. */
-async function listFromPs(runner: ProcessIdentity): Promise<Listed[]> {
+async function listFromPs(runner: Ancestor): Promise<Listed[]> {
   const variable = new RegExp(` ${VARIABLE}=${markerOf(runner)}\\b`);
   const columns = ["pid", "ppid", "pgid", "stat", "lstart", "command"].flatMap((name) => ["-o", `${name}=`]);
   const rows = [...(await runPs(["axeww", ...columns])).matchAll(PS_ROW)].filter((row) => !row[4]?.startsWith("Z"));

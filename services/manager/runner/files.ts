@@ -1,6 +1,7 @@
 /** The files in an agent's directory, and the location of the runner's programs. */
 import { createHash } from "node:crypto";
-import { chmodSync, chownSync, lstatSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { makeFolderDurably, renameDurably } from "../../../shared/core/durable-files.ts";
 import { readIfThere } from "../../../shared/core/files.ts";
@@ -11,7 +12,7 @@ import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 
 export const AgentFile = {
-  /** Identifies the runner's process, so that a restarted manager can find it. */
+  /** Identifies the runner's process, so that a restarted manager can find it. A shared process removes it when the runner ends. */
   Runner: "runner.json",
   Status: "runner-status.json",
   /** The runner's own standard error, which is empty unless it crashed. */
@@ -86,6 +87,20 @@ export function replaceFile(path: string, text: string | Uint8Array, reader?: Os
   if (reader !== undefined) restrict(temporary, reader, mode);
   renameDurably(temporary, path);
   return path;
+}
+
+/** Replaces a private file atomically, and flushes it in the background. A power cut until then can leave it empty. */
+export function replaceFileLazily(path: string, text: string): void {
+  writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
+  renameSync(`${path}.tmp`, path);
+  // The file may have been removed by then.
+  flushInBackground(path).catch(() => undefined);
+}
+
+/** Flushes a file or a folder without blocking the process. */
+export async function flushInBackground(path: string): Promise<void> {
+  await using file = await open(path, "r");
+  await file.sync();
 }
 
 export const readOptional = (path: string): string => readIfThere(path) ?? "";

@@ -46,6 +46,8 @@ export function finishTurnsControl({ status, stopping }: TurnContext, scheduler:
 
 /** Returns a check for processes, such as a web server, that have appeared since the agent's first turn. */
 function watchProcesses({ queue, command }: TurnContext): () => Promise<boolean> {
+  // A model agent has no shell, and its MCP servers start again when they are needed.
+  if (command.preset === "model") return () => Promise.resolve(false);
   const list = async (): Promise<number[]> => (await findDescendants(ownIdentity(), [])).map(({ pid }) => pid);
   let atFirstTurn: Promise<number[]> | undefined;
   const listAtFirstTurn = (): void => {

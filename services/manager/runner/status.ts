@@ -1,7 +1,7 @@
 /** The runner's current status, which it streams to the manager and saves in a file that outlives the runner. */
 import { join } from "node:path";
 import type { RunnerEvent, RunnerStatus } from "./control/protocol.ts";
-import { AgentFile, readStatus, replaceFile } from "./files.ts";
+import { AgentFile, readStatus, replaceFile, replaceFileLazily } from "./files.ts";
 
 export type StatusBoard = {
   readonly get: () => RunnerStatus;
@@ -16,7 +16,8 @@ export type StatusBoard = {
   readonly watch: (listener: (status: RunnerStatus) => void, signal: AbortSignal) => void;
 };
 
-export function openStatus(dir: string): StatusBoard {
+/** Nothing is written once `ended` has aborted. */
+export function openStatus(dir: string, ended?: AbortSignal): StatusBoard {
   const listeners = new Set<(status: RunnerStatus) => void>();
   const warnings = new Map<string, string | undefined>();
   /** As it was set. `status` differs in that an agent with an open permission request is always `waiting`. */
@@ -41,7 +42,10 @@ export function openStatus(dir: string): StatusBoard {
     set,
     save: (change) => {
       set(change);
-      replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
+      if (ended?.aborted === true) return;
+      // Nothing waits for the file, and a flush would hold up every agent of a shared process.
+      const replace = status.shared === undefined ? replaceFile : replaceFileLazily;
+      replace(join(dir, AgentFile.Status), JSON.stringify(status));
     },
     warn: (subject, text) => {
       const texts = [...warnings.set(subject, text).values()].filter((warning) => warning !== undefined);

@@ -35,8 +35,8 @@ export type Transcript = Redactor & {
   readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
 };
 
-/** `secrets` are values that must not be recorded, such as the agent's API key. */
-export function openTranscript(dir: string, secrets: readonly string[]): Transcript {
+/** `secrets` are values that must not be recorded, such as the agent's API key. Nothing is written after `ended`. */
+export function openTranscript(dir: string, secrets: readonly string[], ended?: AbortSignal): Transcript {
   const path = join(dir, AgentFile.Transcript);
   const listeners = new Set<(entry: TranscriptEntry) => void>();
   const pending: TranscriptEntry[] = [];
@@ -51,6 +51,7 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
     return shorten(redactor.redactWords(plain).trimEnd(), maxLength);
   };
   const write = (entry: TranscriptEntry): void => {
+    if (ended?.aborted === true) return;
     if (bytes >= MAX_FILE_BYTES) {
       renameSync(path, join(dir, AgentFile.OlderTranscript));
       bytes = 0;

@@ -5,12 +5,12 @@
  * 1. A runner does nothing until it has read its `Launch`, which is sent only after its process identity is on disk.
  *    So a crash of the manager never leaves a runner that the next manager cannot find.
  * 2. `exited` resolves only after the runner is gone and the agent program and its descendants have been killed.
+ * 3. A runner is alive while `runner.json` names a running process. The process that model agents share removes that
+ *    file when their runner ends, and is killed only if it does not answer.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { closeSync, openSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { nodeProgram } from "../../../../shared/core/node-program.ts";
+import { existsSync, rmSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { startsServers } from "../../../../shared/agents/programs/slots.ts";
 import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import {
   type ProcessIdentity,
@@ -23,7 +23,6 @@ import {
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { prepareCommand, withProjectInstructions } from "../command.ts";
 import type { InstructionSource } from "../instructions/sources.ts";
-import { basicEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import { killLeftovers, signalEach } from "../descendants.ts";
 import { compactJournal } from "../journal/journal.ts";
 import { signalGroup } from "../drivers/child.ts";
@@ -37,8 +36,15 @@ import {
   socketPath,
   writeAccess,
 } from "../files.ts";
-import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
-import type { AttachFrame, Commands, Launch, RunnerInput, RunnerStatus } from "./protocol.ts";
+import { crashFailure, joinSharedProcess, startOwnProcess } from "./processes.ts";
+import {
+  type AttachFrame,
+  type Commands,
+  type Launch,
+  type RunnerInput,
+  type RunnerStatus,
+  STOP_MS,
+} from "./protocol.ts";
 import { fromFailure, request } from "./socket.ts";
 
 export { notifyRetired } from "../inbox/retire.ts";
@@ -66,13 +72,10 @@ export type Runner = {
   readonly release: () => void;
 };
 
-const STOP_MS = 8000;
 const KILL_MS = 2000;
 const RECONNECT_MS = 15;
-/** There is one runner per agent and it is mostly idle, so memory matters more than throughput. */
-const NODE_FLAGS = ["--max-semi-space-size=1", "--v8-pool-size=1"];
-/** Saves about 8 MiB. Only a terminal emulator needs the optimising compilers. */
-const NO_OPTIMISER = ["--no-opt", "--no-maglev"];
+/** Longer than a runner in the shared process takes to give up its stop, and to kill its descendants. */
+const UNRESPONSIVE_MS = 15_000;
 
 /** Calls for one directory must not overlap. `base` has the repository's instructions, instead of the directory. */
 export async function startRunner(
@@ -96,32 +99,29 @@ export async function startRunner(
     { card, acceptFrom, ...launch.access },
     input.command.preset === "program" ? launch.user : undefined,
   );
-  const status: RunnerStatus = { state: "starting", turns, tokens, cost, reportedCosts, permissions: [] };
+  const shared = input.command.preset === "model" ? sharing(dir, launch) : undefined;
+  const status: RunnerStatus = { state: "starting", turns, tokens, cost, reportedCosts, permissions: [], shared };
   replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
 
-  const flags = input.command.preset === "terminal" ? NODE_FLAGS : [...NODE_FLAGS, ...NO_OPTIMISER];
-  const crashLog = openSync(join(dir, AgentFile.Crash), "a", 0o600);
-  const child = spawn(nodeProgram(), [...flags, runnerProgram("main", launch.build), dir], {
-    cwd: "/",
-    env: basicEnvironment(env, (name) => name === "NODE_COMPILE_CACHE"),
-    detached: true,
-    stdio: ["pipe", "ignore", crashLog],
-  });
-  closeSync(crashLog);
-  await once(child, "spawn");
-  child.unref();
-  // A broken pipe means that the runner has exited, which `ready` reports.
-  child.stdin?.on("error", () => undefined);
+  const { identity, send, leave } = await (shared === undefined
+    ? startOwnProcess(dir, input, env)
+    : joinSharedProcess(dir, input, env, shared.log));
   try {
-    const identity = identify(child.pid ?? 0);
-    if (identity === undefined) throw fromFailure(crashFailure(dir));
     replaceFile(join(dir, AgentFile.Runner), JSON.stringify(identity));
-    child.stdin?.write(JSON.stringify(input));
-    return watchRunner(dir, identity);
-  } finally {
-    child.stdin?.end();
+  } catch (thrown) {
+    leave();
+    // The rename may have succeeded.
+    rmSync(join(dir, AgentFile.Runner), { force: true });
+    throw thrown;
   }
+  send(input);
+  return watchRunner(dir, identity, leave);
 }
+
+const sharing = (dir: string, { place, persona }: Launch): NonNullable<RunnerStatus["shared"]> => ({
+  log: join(place?.data ?? dirname(dir), "model-agents.log"),
+  hasServers: startsServers(persona),
+});
 
 /** Returns undefined if no runner is alive, after killing the processes that outlived it. */
 export async function adoptRunner(dir: string): Promise<Runner | undefined> {
@@ -136,9 +136,9 @@ export function liveRunner(dir: string): ProcessIdentity | undefined {
   return identity !== undefined && isAlive(identity) ? identity : undefined;
 }
 
-function crashFailure(dir: string): NonNullable<RunnerStatus["failure"]> {
-  const next = `see cotal logs and ${join(dir, AgentFile.Crash)}`;
-  return { code: ErrorCode.Unavailable, message: "the agent's runner was killed or crashed", next };
+function asLost(dir: string, last: RunnerStatus): RunnerStatus {
+  const failure = crashFailure(last.shared?.log ?? join(dir, AgentFile.Crash));
+  return { ...last, state: "stopped", permissions: [], failure, wasLost: true };
 }
 
 /**
@@ -151,18 +151,26 @@ async function cleanUp(dir: string, justExited = false): Promise<RunnerStatus> {
   await killLeftovers(dir);
   removeSockets(dir);
   if (liveRunner(dir) === undefined) compactJournal(dir);
-  return last.state === "stopped" ? last : { ...last, state: "stopped", permissions: [], failure: crashFailure(dir) };
+  return last.state === "stopped" ? last : asLost(dir, last);
 }
 
-function watchRunner(dir: string, identity: ProcessIdentity): Runner {
+/** Calls `onDone` when the runner has exited, or is released. */
+function watchRunner(dir: string, identity: ProcessIdentity, onDone?: () => void): Runner {
   const path = socketPath(dir, "control");
   const released = new AbortController();
   const listeners = new Set<(status: RunnerStatus) => void>();
   const reached = Promise.withResolvers<void>();
   const started = Promise.withResolvers<RunnerStatus>();
   const exited = Promise.withResolvers<RunnerStatus>();
-  const isRunning = watchProcess(identity);
   let status = readStatus(dir);
+  const isShared = status.shared !== undefined;
+  const hasProcess = watchProcess(identity);
+  let hasEnded = false;
+  // Once it has ended, the file can be that of the agent's next runner in the same process.
+  const isRunning = (): boolean => {
+    hasEnded ||= !hasProcess() || (isShared && !existsSync(join(dir, AgentFile.Runner)));
+    return !hasEnded;
+  };
 
   const update = (next: RunnerStatus): void => {
     status = next;
@@ -183,10 +191,12 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     update(await cleanUp(dir, true));
     exited.resolve(status);
   };
-  follow().catch(() => {
-    update({ ...status, state: "stopped", failure: crashFailure(dir) });
-    exited.resolve(status);
-  });
+  follow()
+    .catch(() => {
+      update(asLost(dir, status));
+      exited.resolve(status);
+    })
+    .finally(onDone);
 
   const ready = started.promise.then(({ state, failure }) => {
     if (state === "stopped")
@@ -198,6 +208,25 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     await reached.promise;
     for await (const value of request<T>(path, { op, args }, signal)) return value;
     throw signal?.reason;
+  };
+  const stopOwn = async (options: object): Promise<void> => {
+    // If this signal cannot be sent, the next one reports why.
+    if (isRunning()) call("stop", options).catch(() => signalEach([identity], "SIGTERM"));
+    if (!(await waitForProcessExit(identity, STOP_MS))) signalProcess(identity, "SIGKILL");
+  };
+  const stopShared = async (options: object): Promise<void> => {
+    while (isRunning()) {
+      let hasAnswered = false;
+      call("stop", options).then(
+        () => (hasAnswered = true),
+        () => undefined,
+      );
+      await waitAtMost(exited.promise, UNRESPONSIVE_MS);
+      if (hasAnswered || !isRunning()) continue;
+      signalProcess(identity, "SIGKILL");
+      await waitForProcessExit(identity, KILL_MS);
+      return;
+    }
   };
   return {
     identity,
@@ -211,9 +240,7 @@ function watchRunner(dir: string, identity: ProcessIdentity): Runner {
     call,
     attach: (signal) => request(path, { op: "attach", args: {} }, signal),
     stop: async (options = {}) => {
-      // If this signal cannot be sent, the next one reports why.
-      if (isRunning()) call("stop", options).catch(() => signalEach([identity], "SIGTERM"));
-      if (!(await waitForProcessExit(identity, STOP_MS))) signalProcess(identity, "SIGKILL");
+      await (isShared ? stopShared(options) : stopOwn(options));
       await waitAtMost(exited.promise, 2 * KILL_MS);
     },
     release: () => released.abort(),

@@ -83,6 +83,12 @@ export type AgentCommand = {
 /** What a runner reads from standard input. */
 export type RunnerInput = { readonly launch: Launch; readonly command: AgentCommand };
 
+/** A line of the shared process's standard input. */
+export type SharedStart = { readonly dir: string; readonly input: RunnerInput };
+
+/** How long a runner may take to stop. */
+export const STOP_MS = 8000;
+
 export const DEFAULT_TIMINGS = {
   /** How long channel posts are collected before they start a turn. */
   batchMs: 5000,
@@ -157,6 +163,8 @@ export type RunnerStatus = {
   readonly offer?: PermissionRequest | undefined;
   /** The agent program, which leads a process group. */
   readonly program?: ProcessIdentity | undefined;
+  /** Set if the runner is in the process that model agents share. `log` is that process's standard error. */
+  readonly shared?: { readonly log: string; readonly hasServers: boolean } | undefined;
   /** What an SDK program's sessions report. Absent until one does. */
   readonly programSession?: "open" | "takes-role" | "closed" | undefined;
   /** Only a manager of the previous release reads this. It refuses to drain a runner without it. */
@@ -172,6 +180,8 @@ export type RunnerStatus = {
   readonly permissions: readonly PermissionRequest[];
   /** Why the runner stopped, unless it was asked to. */
   readonly failure?: Failure | undefined;
+  /** Set if the runner was killed or crashed before it could say why it stopped. */
+  readonly wasLost?: boolean | undefined;
   /** Set if the agent program exited by itself, and not on a signal. */
   readonly exitCode?: number | undefined;
 };

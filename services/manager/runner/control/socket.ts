@@ -2,6 +2,7 @@
  * Both ends of the control socket, a Unix socket on which an agent's runner serves the manager, one JSON value per
  * line. Only the manager's OS user can open it, so its messages are not validated.
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
 import { splitLines } from "../../../../shared/core/async/split-lines.ts";
@@ -27,9 +28,25 @@ export function toFailure(thrown: unknown): Failure {
 
 export const fromFailure = ({ code, message, next }: Failure): CotalError => notExecuted(code, message, next);
 
-/** Listens on a socket that only this user, and `user` if given, can open. */
-export async function listen(path: string, user: OsUser | undefined, accept: (socket: Socket) => void): Promise<void> {
-  const server = createServer((socket) => accept(socket.on("error", () => socket.destroy())));
+/** Listens on a socket that only this user, and `user` if given, can open. `ended` closes it and its connections. */
+export async function listen(
+  path: string,
+  user: OsUser | undefined,
+  accept: (socket: Socket) => void,
+  ended?: AbortSignal,
+): Promise<void> {
+  ended?.throwIfAborted();
+  const connections = new Set<Socket>();
+  const onConnection = (socket: Socket): void => {
+    connections.add(socket);
+    accept(socket.on("error", () => socket.destroy()).on("close", () => connections.delete(socket)));
+  };
+  // The shared process finds out from the asynchronous context whose code has thrown.
+  const server = createServer(AsyncLocalStorage.bind(onConnection));
+  ended?.addEventListener("abort", () => {
+    server.close();
+    for (const socket of connections) socket.destroy();
+  });
   server.listen(path);
   restrict(path, user, 0o600);
   await once(server, "listening");
@@ -38,6 +55,7 @@ export async function listen(path: string, user: OsUser | undefined, accept: (so
 export function serveControl(
   path: string,
   handle: (request: ControlRequest, replies: ReplyStream<unknown>) => Promise<void>,
+  ended: AbortSignal,
 ): Promise<void> {
   const serve = async (socket: Socket): Promise<void> => {
     const closed = new AbortController();
@@ -52,7 +70,7 @@ export function serveControl(
       }).catch((thrown: unknown) => write({ error: toFailure(thrown) }));
     }
   };
-  return listen(path, undefined, (socket) => void serve(socket).catch(() => socket.destroy()));
+  return listen(path, undefined, (socket) => void serve(socket).catch(() => socket.destroy()), ended);
 }
 
 /** Yields the replies to a request until `signal` is aborted. Throws `unavailable` when the runner is gone. */
