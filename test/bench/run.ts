@@ -44,6 +44,7 @@ import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
 import { a2a } from "./manager/a2a.ts";
+import { modelAgents } from "./manager/model-agents.ts";
 import { requests } from "./manager/requests.ts";
 import { requestRate } from "./requests/rate.ts";
 import { serviceCall } from "./call/service-call.ts";
@@ -72,6 +73,7 @@ const INSTALLED: Benches = {
   requests,
   "request-rate": requestRate,
   a2a,
+  "model-agents": modelAgents,
   ticket,
   sync,
   history,

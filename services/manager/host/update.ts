@@ -35,8 +35,9 @@ export async function beginUpdate(
   if (personaVersion !== version)
     throw notExecuted(ErrorCode.Conflict, `the persona of ${record.name} has just been changed again`, "try again");
   context.log.info("Updating an agent's persona", { agent: record.name, by });
-  // Another A2A server does not have its conversations.
-  const fresh = record.restart?.fresh === true || originOf(persona) !== originOf(record.persona);
+  // Another A2A server does not have its conversations. Those of a model agent are in the space.
+  const isModel = persona.agent === "model" && record.persona.agent === "model";
+  const fresh = record.restart?.fresh === true || (!isModel && originOf(persona) !== originOf(record.persona));
   agent.failedStarts = undefined;
   agent.problem = undefined;
   agent.save({

@@ -3,6 +3,7 @@ import type { ModelApi } from "../../../shared/agents/programs/model-api.ts";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { hasThreads } from "../../../shared/agents/files/persona.ts";
+import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
@@ -63,7 +64,8 @@ export async function driveAgent(
       "maxConcurrentTurns has no effect, because its conversations share one tool server",
     );
   }
-  const store = openStore(dir);
+  stopping.throwIfAborted();
+  const store = openStore(dir, isModelAgent(runner) ? runner : undefined);
   if (launch.fresh === true) store.state.reservedFor = undefined;
   let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
   const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.work.request?.id));
@@ -111,6 +113,7 @@ export async function driveAgent(
   restoreUnread(context);
   // In an open space this creates the inbox, which must exist before the agent is reported as ready.
   await session.listen({ role: false });
+  stopping.throwIfAborted();
   store.saveSoon();
   driver.watchRequests?.((request) => hasRequestEnded(session, request));
   const scheduler = new Scheduler(context, driver);
@@ -180,6 +183,8 @@ async function openSession(runner: RunnerContext, store: Store): Promise<Session
   const limits = { roleHeld: Math.min(maxConcurrentTurns(runner), MAX_HELD_ROLE_REQUESTS) };
   const session = await connect({ ...options, limits, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
+  // It is still open after a failed start, or a stop that has hung.
+  void whenAborted(runner.ended).then(session.close);
   await joinChannels(runner, session, store);
   return session;
 }

@@ -91,8 +91,11 @@ async function runUntilStopped(
   const releasing = Promise.allSettled(releasers.map((release) => Promise.try(release, how)));
   await (context.status.get().shared === undefined ? releasing : endInSharedProcess(context, releasing));
   context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
-  context.transcript.flush();
-  context.status.save({ state: "stopped", program: undefined, permissions: [], offer: undefined, failure });
+  try {
+    context.transcript.flush();
+  } finally {
+    context.status.save({ state: "stopped", program: undefined, permissions: [], offer: undefined, failure });
+  }
 }
 
 /** The manager cannot kill this runner without killing the others, so it gives up a stop that hangs by itself. */

@@ -3,6 +3,7 @@ import type { Usage as ReportedUsage } from "../../../shared/agents/contract/usa
 import type { ReceivedMessage } from "../../../shared/requests/client/work.ts";
 import type { ArtifactPart, Part } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestPart, RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { groupSaves } from "./journal/grouped-saves.ts";
 import { Journal, readJournaled } from "./journal/journal.ts";
 import { type PromptMessage, linesOf, messageIn } from "./prompts/message.ts";
 
@@ -244,6 +245,8 @@ export type Store = {
   readonly save: () => void;
   /** Saves after a short delay, so that the write does not hold up a prompt. */
   readonly saveSoon: () => void;
+  /** Calls `onSaved` when the state is durable. In a shared process, calls that come together share one write. */
+  readonly saveThen: (onSaved: () => void) => void;
   /** Saves, and removes everything from the files that is no longer in the state. */
   readonly compact: () => void;
 };
@@ -252,8 +255,14 @@ export type Store = {
 type SavedState = Omit<StoredState, "unread"> & { unread?: (Omit<Input, "message"> & { lines: readonly string[] })[] };
 
 const SAVE_DELAY_MS = 10;
+/** A compaction holds up every agent of the process. */
+const SHARED_COMPACTION_DELAY_MS = 60_000;
 
-export function openStore(dir: string): Store {
+/** `sharing` is for a runner in the shared process. Once that runner has ended, nothing is written. */
+export function openStore(
+  dir: string,
+  sharing?: { readonly ended: AbortSignal; readonly fail: (thrown: unknown) => void },
+): Store {
   const empty = {
     channels: [],
     handled: [],
@@ -272,17 +281,39 @@ export function openStore(dir: string): Store {
   const restored = saved?.unread?.map(({ lines, ...input }) => ({ ...input, message: messageIn(lines) }));
   const state: StoredState = { ...empty, ...saved, unread: restored ?? [] };
   for (const entry of [...(state.threads ?? []), ...(state.sentFrom ?? [])]) Object.freeze(entry);
-  const journal = new Journal(dir);
+  const journal = new Journal(dir, sharing && SHARED_COMPACTION_DELAY_MS);
   let timer: NodeJS.Timeout | undefined;
-  const write = (how: "save" | "compact"): void => {
+  const write = (how: "append" | "save" | "compact"): void => {
     clearTimeout(timer);
     timer = undefined;
+    sharing?.ended.throwIfAborted();
     const unread = state.unread.map(({ message, ...input }) => ({ ...input, lines: linesOf(message) }));
     journal[how]({ ...state, unread } satisfies SavedState);
   };
   const save = (): void => write("save");
-  const saveSoon = (): void => void (timer ??= setTimeout(save, SAVE_DELAY_MS));
-  return { state, save, saveSoon, compact: () => write("compact") };
+  const compact = (): void => write("compact");
+  if (sharing === undefined) {
+    const saveThen: Store["saveThen"] = (onSaved) => {
+      save();
+      onSaved();
+    };
+    return { state, save, saveThen, saveSoon: () => void (timer ??= setTimeout(save, SAVE_DELAY_MS)), compact };
+  }
+
+  const { ended, fail } = sharing;
+  const append = (): void => void (ended.aborted || write("append"));
+  ended.addEventListener("abort", () => journal.close());
+  const saves = groupSaves({ append, flush: () => journal.flush(), ended, fail });
+  return {
+    state,
+    save,
+    saveThen: saves.add,
+    saveSoon: () => void (timer ??= setTimeout(append, SAVE_DELAY_MS)),
+    compact: () => {
+      compact();
+      saves.settle();
+    },
+  };
 }
 
 /** Appends to a list, and returns the oldest entries that no longer fit. */

@@ -3,7 +3,7 @@
  * the snapshot and removes the journal.
  *
  * Invariants
- * 1. After a kill or a power cut, the files have the state of the last save that returned, or of the one in progress.
+ * 1. After a kill or a power cut, the files have the state of the last `save` that returned, or a later one.
  * 2. The journal's first line is the digest of its snapshot, and it is ignored beside any other.
  * 3. After a compaction, the files have only the current state. Erasure depends on that.
  * 4. One process writes at a time, and its first save compacts. So nothing is appended to a line that was cut short.
@@ -11,8 +11,9 @@
 import { createHash } from "node:crypto";
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import { flushFolder, removeDurably } from "../../../../shared/core/durable-files.ts";
-import { AgentFile, parseOwn, readOptional, replaceFile } from "../files.ts";
+import { systemCode } from "../../../../shared/core/contract/errors.ts";
+import { flushFile, flushFolder, removeDurably } from "../../../../shared/core/durable-files.ts";
+import { AgentFile, flushInBackground, parseOwn, readOptional, replaceFile } from "../files.ts";
 import { type Changes, type Fields, applyChanges, copyFields, findChanges } from "./changes.ts";
 
 /** A journal is compacted when it is this many times as long as its snapshot, unless it is still short. */
@@ -53,12 +54,43 @@ export class Journal {
   /** Undefined before the first write, and after one that has failed. */
   #written: Written | undefined;
   #timer: NodeJS.Timeout | undefined;
+  #isFlushed = true;
+  readonly #minDelayMs: number;
 
-  constructor(dir: string) {
+  /** `minDelayMs` is the shortest time from a change to its compaction. */
+  constructor(dir: string, minDelayMs = COMPACTION_DELAY.minMs) {
     this.#dir = dir;
+    this.#minDelayMs = minDelayMs;
   }
 
   save(state: Fields): void {
+    this.append(state);
+    if (this.#isFlushed) return;
+    const written = this.#written;
+    this.#written = undefined;
+    flushFile(join(this.#dir, AgentFile.TurnsJournal));
+    this.#written = written;
+    this.#isFlushed = true;
+  }
+
+  /** Makes what has been appended durable, without blocking the process. */
+  async flush(): Promise<void> {
+    if (this.#isFlushed) return;
+    await flushInBackground(join(this.#dir, AgentFile.TurnsJournal)).catch((thrown: unknown) => {
+      // A compaction has stored it meanwhile.
+      if (systemCode(thrown) === "ENOENT") return;
+      this.#written = undefined;
+      throw thrown;
+    });
+  }
+
+  /** Cancels the pending compaction. */
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  /** Like `save`, but the change survives a power cut only after the next `save`, `flush` or `compact`. */
+  append(state: Fields): void {
     const written = this.#written;
     if (written === undefined || isLong(written)) return this.compact(state);
     const changes = findChanges(written.state, state);
@@ -66,7 +98,8 @@ export class Journal {
     if (line === "{}") return;
     const text = written.length === 0 ? `${written.snapshotDigest}\n${line}\n` : `${line}\n`;
     this.#written = undefined;
-    appendFileSync(join(this.#dir, AgentFile.TurnsJournal), text, { mode: 0o600, flush: true });
+    this.#isFlushed = false;
+    appendFileSync(join(this.#dir, AgentFile.TurnsJournal), text, { mode: 0o600 });
     if (written.length === 0) flushFolder(this.#dir);
     written.state = applyChanges(written.state, changes);
     written.length += text.length;
@@ -81,6 +114,7 @@ export class Journal {
     const snapshot = JSON.stringify(state);
     replaceFile(join(this.#dir, AgentFile.Turns), snapshot);
     removeDurably(join(this.#dir, AgentFile.TurnsJournal));
+    this.#isFlushed = true;
     this.#written = {
       state: copyFields(state),
       snapshotDigest: digestOf(snapshot),
@@ -100,8 +134,7 @@ export class Journal {
 
   /** Removes the text of finished messages from the files of an agent that has become idle. */
   #compactLater(written: Written): NodeJS.Timeout {
-    const { minMs, maxMs } = COMPACTION_DELAY;
-    const delayMs = Math.min(Math.max(written.snapshotLength, minMs), maxMs);
+    const delayMs = Math.min(Math.max(written.snapshotLength, this.#minDelayMs), COMPACTION_DELAY.maxMs);
     return setTimeout(() => this.tryCompact(written.state), delayMs).unref();
   }
 }

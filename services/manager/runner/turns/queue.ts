@@ -92,8 +92,8 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
       if (input.kind === "post") pushBounded(this.#store.state.handledPosts, input.key, MAX_HANDLED);
     }
     this.#recordUnread();
-    if (inputs.some(({ kind }) => kind !== "quiet-post")) this.#store.save();
-    for (const acknowledger of acknowledgers) acknowledger?.ack();
+    if (inputs.some(({ kind }) => kind !== "quiet-post")) this.#store.saveThen(() => acknowledge(acknowledgers));
+    else acknowledge(acknowledgers);
   }
 
   /** Finishes a quiet post unread. The next prompt with such posts says how many are missing. */
@@ -120,11 +120,9 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
       this.#recordUnread();
       return;
     }
-    if (entries.length > 0) this.#store.save();
-    for (const entry of entries) {
-      entry.acknowledger?.ack();
-      entry.acknowledger = undefined;
-    }
+    const acknowledgers = entries.map(({ acknowledger }) => acknowledger);
+    if (entries.length > 0) this.#store.saveThen(() => acknowledge(acknowledgers));
+    for (const entry of entries) entry.acknowledger = undefined;
   }
 
   /** Requests that start together share one write, and one that ends at once needs none. */
@@ -211,4 +209,8 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     this.#store.saveSoon();
     return this.#store.state.unread.length === own.length;
   }
+}
+
+function acknowledge(acknowledgers: readonly (Acknowledger | undefined)[]): void {
+  for (const acknowledger of acknowledgers) acknowledger?.ack();
 }

@@ -46,6 +46,11 @@ export class Scheduler {
     this.running = new RunningTurns(context, driver, () => this.#advance());
     this.#delays = new Delays(context, (input) => this.#isHeld(input) || !this.#isFree(input));
     this.#postponed = new Postponements(context, () => this.#advance());
+    context.stopping.addEventListener("abort", () => {
+      clearTimeout(this.#timer);
+      clearTimeout(this.#stopExpected);
+      this.#postponed.clear();
+    });
     context.queue.on("added", () => {
       for (const turn of this.running.all()) turn.steering.offer();
       this.#advance();

@@ -62,7 +62,7 @@ export const workflowKey = (id: string): string => createHash("sha256").update(i
 
 /** `parents` is absent for a program that asks its peers itself. */
 export function createWorkflowTurns(
-  context: Pick<RunnerContext, "dir" | "launch" | "command">,
+  context: Pick<RunnerContext, "dir" | "launch" | "command"> & { readonly ended?: AbortSignal },
   store: Store,
   queue: InputQueue,
   parents?: Parents,
@@ -89,7 +89,8 @@ export function createWorkflowTurns(
   };
   const settle: WorkflowTurns["settle"] = (key, outcome) => {
     const waiting = open.get(key);
-    if (waiting === undefined) return;
+    // The directory of a runner that has ended may have been removed.
+    if (waiting === undefined || context.ended?.aborted === true) return;
     const [usage = {}] = takeUsage(key);
     const { steered } = waiting;
     const result = {

@@ -2,7 +2,7 @@
 import { Client, SdkHttpError, StreamableHTTPClientTransport, type Transport } from "@modelcontextprotocol/client";
 import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
 import type { McpServer, ProgramServer } from "../../../../../../shared/agents/files/mcp-servers.ts";
-import { markDescendants } from "../../../descendants.ts";
+import { markCommand } from "../../../descendants.ts";
 import { inSharedWorkspace } from "../../../shared-workspace.ts";
 import { outputRecorder } from "../../../transcript.ts";
 import { Outage } from "../failures.ts";
@@ -70,11 +70,12 @@ function transportOf(host: ToolHost, settings: McpServer): Transport {
   return new StreamableHTTPClientTransport(new URL(settings.url), { fetch: streamingFetch, requestInit });
 }
 
-function programTransport({ command, launch, transcript }: ToolHost, server: ProgramServer): Transport {
+function programTransport({ dir, command, launch, transcript }: ToolHost, server: ProgramServer): Transport {
   const { cwd, user } = launch;
   const own = { file: server.command, args: server.args ?? [] };
-  const { file, args } = user === undefined ? own : asUser(inSharedWorkspace(cwd, own, user.gid), user);
-  const env = { ...command.env, ...server.env, ...markDescendants() };
+  const line = user === undefined ? own : asUser(inSharedWorkspace(cwd, own, user.gid), user);
+  const { file, args, env: marker } = markCommand(dir, line);
+  const env = { ...command.env, ...server.env, ...marker };
   const transport = new StdioClientTransport({ command: file, args: [...args], cwd, env, stderr: "pipe" });
   const record = outputRecorder(transcript);
   transport.stderr?.on("data", (chunk: Buffer) => record(chunk.toString())).on("end", () => record("\n"));
