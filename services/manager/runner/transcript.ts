@@ -7,6 +7,7 @@ import type { TranscriptEntry } from "./control/protocol.ts";
 import { AgentFile, parseOwn, readOptional } from "./files.ts";
 import { type Redactor, createRedactor } from "./secrets/redact.ts";
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../../shared/core/cache-limit.ts";
 
 export const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_ENTRY_LENGTH = 8192;
@@ -65,7 +66,7 @@ export function openTranscript(dir: string, secrets: readonly string[], ended?: 
   const flush = (): void => {
     for (const entry of pending.splice(0)) write({ ...entry, text: clean(entry.text) });
   };
-  const latestTurns = new LRUCache<string, () => readonly string[]>({ max: MAX_TAGGED_THREADS });
+  const latestTurns = new LRUCache<string, () => readonly string[]>(upToEntries(MAX_TAGGED_THREADS));
   const runningTurns = new Set<() => readonly string[]>();
   const addWith =
     (currentTags: () => readonly string[], thread?: string): AddEntry =>

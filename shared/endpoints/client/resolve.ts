@@ -13,6 +13,7 @@
  *    after `forget`, and to list the commands.
  */
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../core/cache-limit.ts";
 import { hedge } from "../../core/async/hedge.ts";
 import { withTimeout } from "../../core/async/wait.ts";
 import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/contract/errors.ts";
@@ -60,7 +61,7 @@ export type VerifiedContracts = {
 };
 
 export const createVerifiedContracts = (): VerifiedContracts =>
-  new LRUCache<string, ResolvedCommand>({ max: MAX_CACHED_ENDPOINTS });
+  new LRUCache<string, ResolvedCommand>(upToEntries(MAX_CACHED_ENDPOINTS));
 
 export type Resolver = {
   /** Fetches the descriptor, bypassing the cache. */
@@ -83,7 +84,7 @@ type CacheEntry = DescribedEndpoint & {
 
 export function createResolver(options: ResolverOptions): Resolver {
   const { describe, maxCached = MAX_CACHED_ENDPOINTS } = options;
-  const cache = new LRUCache<string, CacheEntry>({ max: maxCached });
+  const cache = new LRUCache<string, CacheEntry>(upToEntries(maxCached));
   const running = new Map<string, Promise<CacheEntry>>();
   const forgotten = new Set<string>();
 

@@ -10,6 +10,7 @@
  * `support-tickets-of-europe#17`, so it is read only if it is known to come from a runner.
  */
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../../../shared/core/cache-limit.ts";
 import { z } from "zod";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { termsOf } from "../../../../shared/requests/client/work.ts";
@@ -47,7 +48,7 @@ export function createExchanges(store: Store, holdMs: number, maxTurns = DEFAULT
   const sent: [id: string, exchange: Exchange][] = [];
   const countOf = (id: string | undefined): ExchangeCount | undefined =>
     store.state.exchanges.find((count) => count.id === id);
-  const known = new LRUCache<string, true>({ max: MAX_KNOWN_IDS });
+  const known = new LRUCache<string, true>(upToEntries(MAX_KNOWN_IDS));
   const inContext = ({ contextId = "", parts, replyTo }: InboxItem): Exchange | undefined => {
     const [, id, hops] = EXCHANGE_CONTEXT.exec(contextId) ?? [];
     if (id === undefined) return undefined;

@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { LRUCache } from "lru-cache";
+import { upToEntries } from "../../../../shared/core/cache-limit.ts";
 import { type Usage, totalUsage } from "../../../../shared/agents/contract/usage.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { assertUsableJsonSchema } from "../../../../shared/requests/contract/answer-check.ts";
@@ -70,7 +71,7 @@ export function createWorkflowTurns(
   const results = join(context.dir, AgentFile.Results);
   const open = new Map<string, OpenTurn>();
   /** A run sends each attempt of its `ask` as a new turn, which must still say what was wrong. By sender. */
-  const lastUnanswered = new LRUCache<string, { turn: WorkflowTurn; note: string }>({ max: MAX_STORED_RESULTS });
+  const lastUnanswered = new LRUCache<string, { turn: WorkflowTurn; note: string }>(upToEntries(MAX_STORED_RESULTS));
   const takeLastProblem = (turn: WorkflowTurn): string | undefined => {
     const last = lastUnanswered.get(turn.from);
     lastUnanswered.delete(turn.from);

@@ -134,6 +134,11 @@ export function createPullLoop(options: PullOptions): PullLoop {
     closeInboxes((inbox) =>
       inbox === last ? inbox.unanswered <= 0 : !inbox.pulls.some((pull) => outstanding.has(pull)),
     );
+    return openInbox();
+  };
+
+  /** Apart from `currentInbox`, because a callback made there would keep `last`, and so every earlier inbox, in memory. */
+  const openInbox = (): PullInbox => {
     const subject = `${options.replyPrefix}${pullNumber}`;
     const subscription = nc.subscribe(subject, {
       callback: (error, message) => {
