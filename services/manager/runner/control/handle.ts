@@ -33,6 +33,7 @@ import {
   readStatus,
   removeSockets,
   replaceFile,
+  replaceFileLazily,
   socketPath,
   writeAccess,
 } from "../files.ts";
@@ -101,13 +102,15 @@ export async function startRunner(
   );
   const shared = input.command.preset === "model" ? sharing(dir, launch) : undefined;
   const status: RunnerStatus = { state: "starting", turns, tokens, cost, reportedCosts, permissions: [], shared };
-  replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
+  // Hundreds of model agents can start together, and no process outlives a power cut.
+  const replace = shared === undefined ? replaceFile : replaceFileLazily;
+  replace(join(dir, AgentFile.Status), JSON.stringify(status));
 
   const { identity, send, leave } = await (shared === undefined
     ? startOwnProcess(dir, input, env)
     : joinSharedProcess(dir, input, env, shared.log));
   try {
-    replaceFile(join(dir, AgentFile.Runner), JSON.stringify(identity));
+    replace(join(dir, AgentFile.Runner), JSON.stringify(identity));
   } catch (thrown) {
     leave();
     // The rename may have succeeded.
