@@ -76,9 +76,9 @@ export function hostOperations(
     steer: ({ agentId, ...message }) =>
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
     control: (args) => control(needed(agents, args.agentId), args),
-    planUpdate: ({ agentId }) => planUpdate(running(agents, agentId), agents),
+    planUpdate: ({ agentId }) => planUpdate(running(agents, agentId), agents.roomFor),
     update: async (args) => {
-      await beginUpdate(running(agents, args.agentId), args, agents);
+      await beginUpdate(running(agents, args.agentId), args, agents.roomFor);
       return needed(agents, args.agentId).info();
     },
     membership: (args) => changeMembership(needed(agents, args.agentId), args),

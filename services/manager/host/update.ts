@@ -10,9 +10,11 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { AgentRecord, Fallback } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
-import type { HostedAgents } from "./agents.ts";
 import { needsSlot } from "./slotless.ts";
 import { planSpawn } from "./spawn-plan.ts";
+
+/** Returns how many agents like this one may start now. */
+type RoomFor = (record: AgentRecord) => number;
 
 /** What an agent with this persona may do in its space. */
 export function permissionsOf(persona: Persona): HostResult<"planUpdate">["permissions"] {
@@ -20,17 +22,13 @@ export function permissionsOf(persona: Persona): HostResult<"planUpdate">["permi
   return { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
 }
 
-export async function planUpdate(agent: Agent, agents: HostedAgents): Promise<HostResult<"planUpdate">> {
-  const { personaVersion, persona } = await planAgain(agent, agents);
+export async function planUpdate(agent: Agent, roomFor: RoomFor): Promise<HostResult<"planUpdate">> {
+  const { personaVersion, persona } = await planAgain(agent, roomFor);
   return { version: personaVersion, permissions: permissionsOf(persona) };
 }
 
-export async function beginUpdate(
-  agent: Agent,
-  { version, by }: HostArgs<"update">,
-  agents: HostedAgents,
-): Promise<void> {
-  const { persona, personaVersion, cwd, fallback } = await planAgain(agent, agents);
+export async function beginUpdate(agent: Agent, { version, by }: HostArgs<"update">, roomFor: RoomFor): Promise<void> {
+  const { persona, personaVersion, cwd, fallback } = await planAgain(agent, roomFor);
   const { record, context } = agent;
   if (personaVersion !== version)
     throw notExecuted(ErrorCode.Conflict, `the persona of ${record.name} has just been changed again`, "try again");
@@ -56,10 +54,10 @@ const switchesAfterUpdate = (fallback: Fallback | undefined): number =>
   fallback === undefined ? 0 : fallback.switches + Number(fallback.current !== 0);
 
 /** Returns the record that the agent's spawn would have now. */
-async function planAgain({ context, record }: Agent, agents: HostedAgents): Promise<AgentRecord> {
+async function planAgain({ context, record }: Agent, roomFor: RoomFor): Promise<AgentRecord> {
   const { goal, worktree, name } = record;
   const planned = await planSpawn(context, { ...goal, args: { ...goal.args, resume: undefined } });
-  if (needsSlot(context, planned) && !needsSlot(context, record) && agents.roomFor(planned) === 0) {
+  if (needsSlot(context, planned) && !needsSlot(context, record) && roomFor(planned) === 0) {
     throw notExecuted(
       ErrorCode.ResourceExhausted,
       `the new persona of ${name} starts a program, and its manager has no free slot`,

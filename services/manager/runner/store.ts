@@ -301,7 +301,9 @@ export function openStore(
   }
 
   const { ended, fail } = sharing;
-  const append = (): void => void (ended.aborted || write("append"));
+  const append = (): void => {
+    if (!ended.aborted) write("append");
+  };
   ended.addEventListener("abort", () => journal.close());
   const saves = groupSaves({ append, flush: () => journal.flush(), ended, fail });
   return {
