@@ -51,8 +51,7 @@ async function runUntilStopped(
   // Each of the agent's turns can wait for it.
   setMaxListeners(0, stopping.signal);
   const stopped = Promise.withResolvers<{ how: StopReason; failure: Failure | undefined }>();
-  const releasers: Parameters<RunnerContext["onStop"]>[0][] = [];
-  let released: StopReason | undefined;
+  const releases: Promise<void>[] = [];
   const stop = (how: StopReason, failure?: Failure): void => {
     stopped.resolve({ how, failure });
     stopping.abort();
@@ -67,10 +66,7 @@ async function runUntilStopped(
     stopping: stopping.signal,
     ended,
     fail: (thrown) => stop("failure", toFailure(thrown)),
-    onStop: (release) => {
-      if (released === undefined) releasers.push(release);
-      else void Promise.allSettled([Promise.try(release, released)]);
-    },
+    onStop: (release) => releases.push(stopped.promise.then(({ how }) => release(how)).catch(() => undefined)),
   };
   onStart({ stop: () => stop("stop"), fail: context.fail });
 
@@ -86,9 +82,8 @@ async function runUntilStopped(
     ),
   ).then(controls.resolve, context.fail);
 
-  const { how, failure } = await stopped.promise;
-  released = how;
-  const releasing = Promise.allSettled(releasers.map((release) => Promise.try(release, how)));
+  const { failure } = await stopped.promise;
+  const releasing = Promise.all(releases);
   await (context.status.get().shared === undefined ? releasing : endInSharedProcess(context, releasing));
   context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
   try {
