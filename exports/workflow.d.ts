@@ -38,6 +38,8 @@ declare namespace Cotal {
     readonly text: string;
     readonly files: readonly Data[];
     readonly conversationLost: boolean;
+    /** Present only if the agent's model saw only a part of the conversation. */
+    readonly conversationShortened?: true;
     readonly usage: RequestUsage;
   } & (
     | { readonly state: "answered"; readonly value: Answer<S> }

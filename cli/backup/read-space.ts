@@ -1,8 +1,8 @@
 /**
  * Backs up a running space.
  *
- * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, requests, consumers,
- * memberships, fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
+ * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, requests, conversations,
+ * consumers, memberships, fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
  * files, settings, read lists, ledger, A2A callers.
  *
  * Invariants
@@ -25,6 +25,7 @@ import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { CALLERS_FILE, callerLines } from "./caller-tokens.ts";
 import { consumerLines } from "./consumers.ts";
+import { CONVERSATIONS_FILE, conversationLines } from "./conversations.ts";
 import { FILES_FILE, fileLines } from "./files.ts";
 import { sealFolder } from "./folder.ts";
 import {
@@ -95,6 +96,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   await write(WORKFLOWS_FILE, workflowLines(nc, space));
   // A request refers to its messages by sequence, so it is saved before them too.
   await write(REQUESTS_FILE, requestLines(nc, space));
+  await write(CONVERSATIONS_FILE, conversationLines(nc, space));
   await write(PUBLICATIONS_FILE, publicationLines(nc, space));
   await write(ROLE_LIMITS_FILE, roleLimitLines(nc, space));
   await write(SERVICE_GRANTS_FILE, serviceGrantLines(nc, space));

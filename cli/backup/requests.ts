@@ -6,11 +6,14 @@ import { lineOf } from "../../shared/backup/messages.ts";
 import { type Plan, successor } from "../../shared/backup/plan.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { leaderGet } from "../../shared/core/broker/storage/leader.ts";
 import { kvKeyOf } from "../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
+import { readDelivery } from "../../shared/messaging/contract/message.ts";
+import { isControlPart } from "../../shared/requests/contract/status.ts";
 import {
   A2aTaskRow,
   RequestRow,
@@ -57,6 +60,44 @@ function restoredRow(value: unknown, plan: Plan): { row: object; ttlSeconds: num
   return { row, ttlSeconds: THREAD_TTL_SECONDS };
 }
 
+/**
+ * The agent of a resumable request has acknowledged its message, and the backup lacks that agent's own copy. So the request
+ * is sent again, and continues from its stored steps. Returns undefined for any other row.
+ */
+async function unsentIfResumable(nc: NatsConnection, space: string, value: unknown): Promise<RequestRow | undefined> {
+  const request = RequestRow.safeParse(value).data;
+  if (request?.isResumable !== true || request.agent === undefined || request.end !== undefined) return undefined;
+  const { to, agent, receivedBy = [], moves = 0, recipientUid } = request;
+  const unsent = request.unsent ?? request.content ?? (await contentOfMessage(nc, space, request));
+  if (unsent === undefined) return undefined;
+  return {
+    ...request,
+    moves: moves + 1,
+    route: to,
+    recipientUid: "agent" in to ? recipientUid : undefined,
+    unsent,
+    content: undefined,
+    seq: undefined,
+    agent: undefined,
+    agentUid: undefined,
+    stoppedAt: undefined,
+    receivedBy: [...new Set([...receivedBy, agent])],
+  };
+}
+
+/** The row of a request by name does not have its content. */
+async function contentOfMessage(
+  nc: NatsConnection,
+  space: string,
+  { seq, messageId }: RequestRow,
+): Promise<RequestRow["content"]> {
+  const entry = seq === undefined ? undefined : await leaderGet(nc, spaceNames(space).dm, seq);
+  const read = entry && readDelivery(entry.subject, entry.data);
+  if (read?.ok !== true || read.delivery.message.id !== messageId) return undefined;
+  const { from, parts } = read.delivery.message;
+  return { name: from.name, parts: parts.filter((part) => !isControlPart(part)) };
+}
+
 /** Gives each row to the new lifecycles of its parties. */
 export async function restoreRequests(
   nc: NatsConnection,
@@ -67,7 +108,7 @@ export async function restoreRequests(
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const { subject, data } of readLinesIfSaved(folder, manifest, REQUESTS_FILE, Line)) {
     const [key, value] = [kvKeyOf(records.name, subject), parseJson(Buffer.from(data, "base64"))];
-    const restored = restoredRow(value, plan);
+    const restored = restoredRow((await unsentIfResumable(nc, manifest.space, value)) ?? value, plan);
     if (key === undefined || restored === undefined) throw damagedBackup(`${REQUESTS_FILE} has an invalid row`);
     await records.put(key, restored.row, { ifRevision: 0, ttlSeconds: restored.ttlSeconds });
   }

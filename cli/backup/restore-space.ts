@@ -52,6 +52,7 @@ import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "../../shared/backup/plan.ts";
 import { verifyRestore } from "./verify.ts";
 import { type CallerTokens, restoreCallerTokens } from "./caller-tokens.ts";
+import { restoreConversations } from "./conversations.ts";
 import { restoreFiles } from "./files.ts";
 import { restoreRoleLimits } from "./role-limits.ts";
 import { restoreServiceGrants } from "./service-grants.ts";
@@ -119,6 +120,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await ensureStreams(nc, specs);
   await restoreWorkflows(nc, folder, manifest, plan);
   await restoreRequests(nc, folder, manifest, plan);
+  await restoreConversations(nc, folder, manifest, plan);
   await restorePublications(nc, folder, manifest);
   if (callerTokens !== undefined) await restoreCallerTokens(nc, space, callerTokens);
   await restoreRoleLimits(nc, folder, manifest);

@@ -14,6 +14,7 @@ export const REQUESTS_CHECK = "requests";
 const MAX_WAIT_MS = 10 * 60_000;
 /** A delivery service that has just started reads the stored requests first. */
 const DEADLINE = { deadlineMs: 8000 };
+const NEARLY_FULL = 0.9;
 const WAITING_ADVICE =
   "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --status waiting shows the requests";
 const HELD_ADVICE =
@@ -43,9 +44,20 @@ export async function checkRequests({ call }: { readonly call: Call }): Promise<
     const message = `failing and waiting requests were not checked: ${toCotalError(thrown).message}`;
     return { results: [note(message, "check again once the delivery service answers")] };
   }
-  const { health } = answer;
+  const { health, conversations } = answer;
   if (health === undefined) throw malformedReply("the reply to requests-waiting has no health");
-  return { results: healthFindings(health), health };
+  return { results: [...healthFindings(health), ...conversationFindings(conversations)], health };
+}
+
+function conversationFindings(usage: WaitingRequests["conversations"]): Finding[] {
+  if (usage === undefined || usage.bytes < usage.maxBytes * NEARLY_FULL) return [];
+  const percent = Math.floor((100 * usage.bytes) / usage.maxBytes);
+  return [
+    warning(
+      `the stored conversations use ${percent}% of their ${usage.maxBytes / 2 ** 20} MiB, and at 100% model agents can start no new work`,
+      "raise COTAL_DELIVERY_CONVERSATION_SPACE_MIB, or keep them for less long with cotal limits set dm --age",
+    ),
+  ];
 }
 
 function healthFindings({ subjects, omitted }: RequestHealth): Finding[] {

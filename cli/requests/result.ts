@@ -84,6 +84,9 @@ export async function printRequest(
 
   const notes = [
     ...(status.conversationLost ? ["Warning: the agent did not have this thread's earlier conversation."] : []),
+    ...(status.conversationShortened
+      ? ["Warning: the conversation was too long, so the agent's model saw only a part of it."]
+      : []),
     ...(save === undefined ? describeUnsaved(status) : saved.map(describeSaved)),
     ...describeState(status, session?.me.principal.owner),
     ...(retriedAs === undefined ? [] : [`The operator has sent it again. See: cotal task status ${retriedAs}`]),

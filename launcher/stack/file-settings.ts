@@ -1,12 +1,12 @@
 /**
- * Remembers the delivery service's settings for files. Any command can start a local space, also from a shell that lacks
- * the variables, and a start with the default retention would remove older files.
+ * Remembers the delivery service's settings for files and conversations. Any command can start a local space, also from a shell
+ * that lacks the variables, and a start with the default retention would remove older files.
  */
 import { join } from "node:path";
 import { listIfThere, readIfThere } from "../../shared/core/files.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 
-const FILE_SETTING = /^COTAL_DELIVERY_FILE_(?:(?:MAX|QUOTA|SPACE)_MIB|RETENTION_SECONDS)$/;
+const FILE_SETTING = /^COTAL_DELIVERY_(?:FILE_(?:(?:MAX|QUOTA|SPACE)_MIB|RETENTION_SECONDS)|CONVERSATION_SPACE_MIB)$/;
 
 /** It has a file for each variable. */
 const directoryOf = (state: string): string => join(state, "broker", "file-settings");

@@ -109,12 +109,13 @@ async function waitBriefly(request: SentRequest, waitMs: number, callerGone: Abo
   }
 }
 
-const headerOf = ({ id, state, thread, agent, conversationLost }: RequestStatus): object => ({
+const headerOf = ({ id, state, thread, agent, conversationLost, conversationShortened }: RequestStatus): object => ({
   id,
   state,
   thread,
   from: agent,
   conversationLost: conversationLost || undefined,
+  conversationShortened,
 });
 
 const formatOpen = (status: RequestStatus, next: string): string =>

@@ -19,8 +19,10 @@ export const RoundPlace = z.object({
   sender: z.string(),
   /** The id of a request's message, or the `id` of the `RoundRef`. */
   id: z.string(),
-  /** For a request. `thread` has the form that a tombstone keeps, and `root` is set for a child. */
-  request: z.object({ senderUid: z.string(), thread: z.string(), root: RequestRef.optional() }).optional(),
+  /** For a request. `thread` has the form that a tombstone keeps, and `ancestors` is set for a child. */
+  request: z
+    .object({ senderUid: z.string(), thread: z.string(), ancestors: z.array(RequestRef).optional() })
+    .optional(),
 });
 export type RoundPlace = z.infer<typeof RoundPlace>;
 
@@ -64,7 +66,10 @@ export function conversationOf({ conversation, sender, request }: RoundPlace): R
 }
 
 export function roundSubject(space: string, place: RoundPlace): string {
-  const { sender, id, request: { thread = null, root } = {} } = place;
+  const { sender, id, request: { thread = null, ancestors: [root] = [] } = {} } = place;
   const [rootSender, rootId] = [root?.sender ?? null, root?.messageId ?? null];
   return roundsSubject(space, { ...conversationOf(place), thread, sender, id, rootSender, rootId });
 }
+
+/** The stream can also have the messages with which an erasure compacts it. Their subjects have one token after `conv`. */
+export const isRoundSubject = (subject: string): boolean => subject.split(".").length > 4;

@@ -95,6 +95,8 @@ export const RequestRow = z.looseObject({
   startedAt: z.number().optional(),
   /** Set if `agent` publishes its presence, so that its absence shows that it has stopped. */
   hasAgentPresence: z.boolean().optional(),
+  /** Set if its agent, or the one that it was sent to as a follow-up, stores its progress for other holders. A move keeps it. */
+  isResumable: z.boolean().optional(),
   /** Set while `agent` is offline or retired. The request is then `waiting` again. */
   stoppedAt: z.number().optional(),
   /** When `agent` last showed progress. It is stored only every few minutes. */
@@ -138,6 +140,8 @@ export const ThreadRow = z.looseObject({
   isAgentAbsent: z.boolean().optional(),
   /** Set if that agent answered without saying that it had started. It may not read its direct messages. */
   isAgentPlainClient: z.boolean().optional(),
+  /** Set if that agent has stored the conversation in the space, so that any holder can continue it. */
+  isAgentResumable: z.boolean().optional(),
   /** See `ReplyPart`. */
   conversationId: z.string().optional(),
   /** Set from an erasure until the new conversation has its first answer. */

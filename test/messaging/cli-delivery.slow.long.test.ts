@@ -31,6 +31,7 @@ describe("cotal up", () => {
           "anycast-takes",
           "artifacts",
           "channels",
+          "conversation",
           "dm-history",
           "durable-join",
           "durable-leave",

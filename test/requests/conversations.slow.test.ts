@@ -100,3 +100,25 @@ test("the largest entries are stored and read in pages, and larger ones are refu
   await append(session, refOf("m0"), 1999, "last");
   await expect(append(session, refOf("m0"), 2000, "more")).rejects.toMatchObject({ code: "bad-request" });
 });
+
+test("a child's peers have separate conversations, although they inherit the same thread", async () => {
+  const [lead, one, two] = [await member(), await member(), await member()];
+  await alice.request(lead.role, "work");
+  const { message: parent } = await beginNext(lead.session);
+  await lead.session.request(one.role, "first", { parent });
+  await lead.session.request(two.role, "second", { parent });
+  const [first, second] = [await beginNext(one.session), await beginNext(two.session)];
+  await append(one.session, first.ref, 0, "a");
+  expect([await readTexts(one.session, first.ref), await readTexts(two.session, second.ref)]).toEqual([["a"], []]);
+});
+
+test("a result says that the conversation was shortened only if the reply does", async () => {
+  const { session, role } = await member();
+  const results = [];
+  for (const fields of [{ conversationShortened: true }, { conversationShortened: false }]) {
+    const request = await alice.request(role, "work");
+    await (await beginNext(session)).answer(fields);
+    results.push("conversationShortened" in (await request.result()), (await request.status()).conversationShortened);
+  }
+  expect(results).toEqual([true, true, false, undefined]);
+});

@@ -89,6 +89,7 @@ export function countsOf(removed: Removed): string[] {
     [removed.runs, "run"],
     [removed.messages, "message"],
     [removed.files, "file"],
+    [removed.rounds, "conversation round"],
     [removed.approvals, "agent approval"],
     [removed.transcriptEntries, "transcript line"],
     [removed.agentFiles, "agent file"],

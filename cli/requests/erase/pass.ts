@@ -12,14 +12,16 @@ export const NOTHING_REMOVED = {
   tasks: 0,
   messages: 0,
   files: 0,
+  rounds: 0,
   runs: 0,
   approvals: 0,
   transcriptEntries: 0,
   agentFiles: 0,
 };
 export type Removed = Readonly<typeof NOTHING_REMOVED>;
+type SomeRemoved = { readonly [Field in keyof Removed]?: number | undefined };
 
-export function addRemoved(total: Removed, more: Partial<Removed>): Removed {
+export function addRemoved(total: Removed, more: SomeRemoved): Removed {
   const sum = { ...total };
   for (const field of Object.keys(sum) as (keyof Removed)[]) sum[field] += more[field] ?? 0;
   return sum;
@@ -166,7 +168,7 @@ export class Pass {
     }
   }
 
-  #record(removed: Partial<Removed>, remaining: readonly contract.Remainder[]): void {
+  #record(removed: SomeRemoved, remaining: readonly contract.Remainder[]): void {
     this.removed = addRemoved(this.removed, removed);
     for (const each of remaining) this.#add(each);
   }

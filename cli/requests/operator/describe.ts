@@ -1,7 +1,7 @@
 /** The words for a request in lists and trees. The web console uses it too, so it imports only types. */
-import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
+import type { CallEntry, RequestCalls, RequestEntry } from "../../../shared/requests/contract/admin.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
-import type { TreeNode } from "./tree-shape.ts";
+import type { RequestTree, TreeNode } from "./tree-shape.ts";
 
 export type NameOf = (address: string) => string;
 
@@ -43,6 +43,47 @@ export function describeUsage({ tokens, costs, unreported }: RequestUsage): stri
     amounts.length > 0 && `${atLeast(unreported.cost)}${amounts.join(" and ")}`,
   ];
   return figures.filter(Boolean).join(", ") || undefined;
+}
+
+/** `title` names the request's recipient, if the tree has it. */
+export type CallGroup = { readonly id: string; readonly title: string; readonly calls: readonly CallEntry[] };
+
+export function callsByRequest({ details, nodes }: RequestTree, nameOf: NameOf): CallGroup[] {
+  const shown = details?.calls?.shown ?? [];
+  return [...new Set(shown.map(({ request }) => request))].map((id) => {
+    const node = nodes.find((each) => each.id === id);
+    const title = node === undefined ? "an agent" : titleOf(node, nameOf);
+    return { id, title, calls: shown.filter(({ request }) => request === id) };
+  });
+}
+
+/** `texts` are what a model or a tool has written, by their labels. */
+export function describeCall(call: CallEntry): { name: string; facts: string; texts: [string, string][] } {
+  const labelled = (texts: Record<string, string | undefined>): [string, string][] =>
+    Object.entries(texts).flatMap(([label, text]) => (text ? [[label, text]] : []));
+  const took = call.durationMs !== undefined && formatSpan(call.durationMs);
+  if (call.kind === "tool") {
+    const facts = [call.outcome.replace("-", " "), took].filter(Boolean).join(", ");
+    return { name: call.tool, facts, texts: labelled({ arguments: call.arguments, result: call.result }) };
+  }
+  const { model, tokens, cost, text, tools, stoppedEarly } = call;
+  const cached = tokens?.cached ? ` (${tokens.cached} cached)` : "";
+  const facts = [
+    tokens && `${tokens.input} tokens in${cached}, ${tokens.output} out`,
+    cost && `${Number(cost.amount.toFixed(6))} ${cost.currency}`,
+    took,
+  ];
+  const texts = labelled({ text, calls: tools.join(", "), stopped: stoppedEarly });
+  return { name: model, facts: facts.filter(Boolean).join(", "), texts };
+}
+
+/** Returns undefined if all calls are shown. */
+export function describeOmitted({ calls, requests }: RequestCalls["omitted"]): string | undefined {
+  const counts = [
+    calls > 0 && `${calls} more ${calls === 1 ? "call" : "calls"}`,
+    requests > 0 && `the calls of ${requests} more ${requests === 1 ? "request" : "requests"}`,
+  ].filter(Boolean);
+  return counts.length === 0 ? undefined : `Not shown: ${counts.join(", and ")}.`;
 }
 
 const UNITS = [

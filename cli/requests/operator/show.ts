@@ -1,5 +1,6 @@
 /** `cotal task show`: draws a request as a tree on a timeline, for the operator. */
 import type { Command } from "commander";
+import type { CallEntry } from "../../../shared/requests/contract/admin.ts";
 import { isOpenState } from "../../../shared/requests/contract/requests.ts";
 import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -7,7 +8,18 @@ import { indented, oneLine, table } from "../../core/output/text.ts";
 import { isoTimestamp } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { peerLabels } from "../../messaging/format-peers.ts";
-import { type NameOf, addressesIn, describeUsage, formatSpan, recipientOf, remarkOf, titleOf } from "./describe.ts";
+import {
+  type NameOf,
+  addressesIn,
+  callsByRequest,
+  describeCall,
+  describeOmitted,
+  describeUsage,
+  formatSpan,
+  recipientOf,
+  remarkOf,
+  titleOf,
+} from "./describe.ts";
 import { withOperator } from "./connection.ts";
 import { type Axis, axisOf, barOf, guidesOf } from "./tree-layout.ts";
 import type { RequestTree, TreeNode } from "./tree-shape.ts";
@@ -16,6 +28,7 @@ import { readTree } from "./tree.ts";
 const BAR_COLUMNS = 24;
 const TITLE_COLUMNS = 40;
 const FACT_INDENT = 12;
+const CALL_INDENT = 16;
 const COLOURS: Readonly<Record<string, Parameters<Output["style"]>[0]>> = {
   answered: "green",
   approved: "green",
@@ -50,6 +63,7 @@ async function show(invocation: Invocation<object>, id = ""): Promise<void> {
     ...describe(tree, nameOf),
     "",
     ...draw(tree.nodes, nameOf, out),
+    ...listCalls(tree, nameOf),
     ...tree.gaps.map((gap) => `Incomplete: ${oneLine(gap)}`),
     ...footer,
   );
@@ -74,12 +88,29 @@ function describe({ id, details }: RequestTree, nameOf: NameOf): string[] {
     text: text ?? gone,
     [hasAnswer ? "reply" : "reason"]: reply ?? (hasAnswer || state === "failed" ? gone : undefined),
   };
-  // Further lines have a bar, so that a caller's text cannot pass for another fact.
-  const quoted = (value: string): string => indented(value, 0).replaceAll("\n", `\n${" ".repeat(FACT_INDENT - 2)}| `);
   const lines = Object.entries(facts).flatMap(([name, value]) =>
-    value === undefined ? [] : `  ${name}`.padEnd(FACT_INDENT) + quoted(value),
+    value === undefined ? [] : factLine(`  ${name}`, value, FACT_INDENT),
   );
   return [`Request ${id}: ${state}`, ...lines];
+}
+
+/** Further lines have a bar, so that a caller's text cannot pass for another fact. */
+const factLine = (label: string, value: string, indent: number): string =>
+  label.padEnd(indent) + indented(value, 0).replaceAll("\n", `\n${" ".repeat(indent - 2)}| `);
+
+function listCalls(tree: RequestTree, nameOf: NameOf): string[] {
+  const linesOfCall = (call: CallEntry): string[] => {
+    const { name, facts, texts } = describeCall(call);
+    const heading = oneLine(`${call.kind} ${name}: ${facts}`);
+    return [`  ${heading}`, ...texts.map(([label, text]) => factLine(`    ${label}`, text, CALL_INDENT))];
+  };
+  const lines = callsByRequest(tree, nameOf).flatMap(({ id, title, calls }) => [
+    "",
+    `Calls of ${oneLine(title)} for ${id}`,
+    ...calls.flatMap(linesOfCall),
+  ]);
+  const omitted = tree.details?.calls && describeOmitted(tree.details.calls.omitted);
+  return omitted === undefined ? lines : [...lines, omitted];
 }
 
 function draw(nodes: readonly TreeNode[], nameOf: NameOf, { style }: Output): string[] {

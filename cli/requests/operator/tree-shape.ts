@@ -30,7 +30,14 @@ export const RequestTree = z.object({
   /** The request or the run that was asked for. The tree begins at its first ancestor. */
   id: z.string(),
   /** Set if that is a request. */
-  details: RequestDetails.pick({ request: true, text: true, reply: true, usage: true, whyNoRetry: true }).optional(),
+  details: RequestDetails.pick({
+    request: true,
+    text: true,
+    reply: true,
+    usage: true,
+    whyNoRetry: true,
+    calls: true,
+  }).optional(),
   nodes: z.array(TreeNode),
   /** What the tree lacks, and why. */
   gaps: z.array(z.string()),

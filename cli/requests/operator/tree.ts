@@ -39,8 +39,8 @@ export async function readTree(call: Call, id: string): Promise<RequestTree> {
   }
   if (REQUEST_ID.test(id)) {
     const shown = await showRequest(call, id);
-    const { request, text, reply, usage, whyNoRetry } = shown;
-    const details = { request, text, reply, usage, whyNoRetry };
+    const { request, text, reply, usage, whyNoRetry, calls } = shown;
+    const details = { request, text, reply, usage, whyNoRetry, calls };
     return { ...flatten(reader, await treeOfRequest(reader, shown)), id, details };
   }
   if (id.startsWith("req_") || !ID_TOKEN.test(id)) {

@@ -9,6 +9,7 @@ import { navigate, pathOf } from "../data/router.ts";
 import { Badge, Facts, Header, Loaded } from "../ui/elements.tsx";
 import { capitalise, clock, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
+import { Calls } from "./calls.tsx";
 import { EraseButton, type Erasure, ErasureReport } from "./erase.tsx";
 import { Tree, stateLabel } from "./tree.tsx";
 
@@ -40,6 +41,7 @@ export function RequestView({ id, me }: { id: string; me: Me }): VNode {
             ))}
             <Tree tree={tree} nameOf={nameOf} />
             {tree.details && <Texts details={tree.details} />}
+            <Calls tree={tree} nameOf={nameOf} />
           </div>
         </>
       )}

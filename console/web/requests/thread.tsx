@@ -88,7 +88,7 @@ export function Exchange({ me, request }: { me: Me; request: SentRequest }): VNo
 }
 
 function Answer({ me, view, sender }: { me: Me; view: RequestView; sender: string }): VNode {
-  const { id, state, text, value, files, conversationLost, replyId, usage } = view.status;
+  const { id, state, text, value, files, conversationLost, conversationShortened, replyId, usage } = view.status;
   const cancel = useAction();
   const [shown, addShown] = useShownReplies();
   useEffect(() => {
@@ -124,6 +124,9 @@ function Answer({ me, view, sender }: { me: Me; view: RequestView; sender: strin
       {me.actsAsOperator && (isOpen(view) || (usage?.requests ?? 1) > 1) && <Peers me={me} id={id} />}
       <Problem error={cancel.error} />
       {conversationLost && <p class="notice warn">The agent no longer had this thread's earlier conversation.</p>}
+      {conversationShortened && (
+        <p class="notice warn">The conversation was too long, so the agent's model saw only a part of it.</p>
+      )}
       <Markdown text={isOpen(view) ? view.draft : text} />
       <Json value={value} />
       <Files files={files} />

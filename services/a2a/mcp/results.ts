@@ -43,7 +43,7 @@ const headerOf = ({ task, progress }: Snapshot): object => ({
 
 /** Only an answer, a question or an open request is no error, so that no model takes the reason for an answer. */
 export async function resultOf(context: CallContext, snapshot: Snapshot): Promise<CallToolResult> {
-  const { state, conversationLost } = snapshot.progress;
+  const { state, conversationLost, conversationShortened } = snapshot.progress;
   const parts = await partsOf(context, snapshot);
   const values = parts.flatMap(({ content }) => (content?.$case === "data" ? [content.value as unknown] : []));
   const files = parts.filter(({ content }) => content?.$case === "raw" || content?.$case === "url");
@@ -53,6 +53,7 @@ export async function resultOf(context: CallContext, snapshot: Snapshot): Promis
     data: values.length > 1 ? values : values[0],
     files: files.length > 0 ? files.map(({ filename }) => filename) : undefined,
     conversationLost: conversationLost || undefined,
+    conversationShortened,
     next: NEXT_STEPS[state],
   };
   return {

@@ -21,6 +21,7 @@ export type Progress = {
   /** If set, they are the content, in place of the three fields above. */
   readonly parts?: readonly AnswerPart[] | undefined;
   readonly conversationLost?: boolean;
+  readonly conversationShortened?: boolean | undefined;
   /** Set if no host is working on the run. Its state then changes only together with its row. */
   readonly isRunAtRest?: boolean;
   /** The request or the run in which the operator has continued the work. */

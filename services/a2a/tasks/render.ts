@@ -92,6 +92,7 @@ export async function statusOf(context: CallContext, snapshot: Snapshot): Promis
 export const metadataOf = ({ task: { work }, progress }: Snapshot): Task["metadata"] => ({
   ...("runId" in work ? { runId: work.runId } : work),
   ...(progress.conversationLost === true && { conversationLost: true }),
+  ...(progress.conversationShortened === true && { conversationShortened: true }),
 });
 
 export async function taskOf(

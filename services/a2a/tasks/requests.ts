@@ -65,6 +65,7 @@ export function progressOfRequest(task: A2aTask, status: RequestStatus): Progres
     files,
     parts,
     conversationLost,
+    conversationShortened,
     retriedAs: successor,
     endedAt: at = task.lastMessageAt,
   } = status;
@@ -77,6 +78,7 @@ export function progressOfRequest(task: A2aTask, status: RequestStatus): Progres
     files,
     parts,
     conversationLost,
+    conversationShortened,
     successor,
   };
 }

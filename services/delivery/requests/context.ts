@@ -11,7 +11,7 @@ import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/
 import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { TaskListings } from "./a2a-listing/listings.ts";
-import type { ConversationStore } from "./conversations/store.ts";
+import type { ConversationStore, ConversationUsage } from "./conversations/store.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
@@ -43,6 +43,7 @@ export type RequestTelemetry = HealthTelemetry & {
   /** Called if a role refuses a request because its caller has too many open. */
   readonly onCallerLimit: (role: string) => void;
   readonly onSwept: (open: number, oldestAgeMs: number) => void;
+  readonly onConversations: (usage: ConversationUsage) => void;
   readonly onError: (error: unknown) => void;
 };
 
@@ -72,6 +73,8 @@ export type RequestContext = {
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
   readonly conversations: ConversationStore;
+  /** Its result can be a second old. */
+  readonly hasOnlineHolder: (role: string) => Promise<boolean>;
   readonly roleKeepsText: (role: string) => Promise<boolean>;
   /** Returns undefined if the request has started, or only waits until an agent is free. */
   readonly waitingReason: (request: RequestRow) => Promise<string | undefined>;

@@ -26,7 +26,7 @@ export async function observeAndAdvance(context: RequestContext, stored: Request
   const isSent = request.seq !== undefined || hasStarted(request);
   if (request.end !== undefined || !isSent) return request;
   const observed = await (hasStarted(request) ? noteStop(context, request) : noteReceipt(context, request));
-  return (await leaveOfflineHolder(context, observed)) ?? observed;
+  return (await leaveOfflineHolder(context, observed)) ?? (await resendIfDropped(context, observed)) ?? observed;
 }
 
 async function noteStop(context: RequestContext, request: RequestRow): Promise<RequestRow> {
@@ -57,18 +57,42 @@ async function hasAcknowledged(context: RequestContext, request: RequestRow): Pr
   return inbox !== undefined && seq <= inbox.floorSeq;
 }
 
-/** A child that names no thread does not wait for its thread's holder. Returns undefined if the request stays. */
+/** Returns undefined if the request stays. */
 async function leaveOfflineHolder(context: RequestContext, request: RequestRow): Promise<RequestRow | undefined> {
-  const { isThreadInherited, to, route, stoppedAt = Infinity } = request;
+  const { route } = request;
   const holder = holderOf(request);
-  const isInInbox = "role" in to && route !== undefined && "agent" in route && !isDelivered(request);
-  const isUnattended = !hasStarted(request) || Date.now() - stoppedAt > RESTART_MS;
-  if (isThreadInherited !== true || !isInInbox || !isUnattended || holder === undefined) return undefined;
-  if (await isOnline(context, holder.address)) return undefined;
-  const seq = request.seq ?? (await findMessage(context, positionOf(context, request, route), storedIdOf(request)));
+  if (holder === undefined || !(await mayLeave(context, request)) || (await isOnline(context, holder.address)))
+    return undefined;
+  const isInInbox = route !== undefined && "agent" in route;
+  const seq = isInInbox
+    ? (request.seq ?? (await findMessage(context, positionOf(context, request, route), storedIdOf(request))))
+    : undefined;
   const moved = await moveRequest(context, request, holder);
   if (moved === undefined || moved.moves === request.moves) return undefined;
   // Otherwise the holder would do the work too when it returns.
   if (seq !== undefined) await eraseMessage(context.store, spaceNames(context.space).dm, seq);
   return advance(context, moved);
+}
+
+/** Two kinds of request do not wait for an offline holder: a resumable one, and a child that names no thread. */
+async function mayLeave(context: RequestContext, request: RequestRow): Promise<boolean> {
+  const { isThreadInherited, isResumable, to, route = to, stoppedAt = Infinity } = request;
+  const isUnattended = !hasStarted(request) || Date.now() - stoppedAt > RESTART_MS;
+  if ("agent" in to || isDelivered(request) || !isUnattended) return false;
+  if (isThreadInherited === true && "agent" in route) return true;
+  return isResumable === true && (!hasStarted(request) || context.hasOnlineHolder(to.role));
+}
+
+/**
+ * A holder that returns can get the moved message while it is still giving up its earlier work on the request. It then
+ * acknowledges both, and nobody has the request.
+ */
+async function resendIfDropped(context: RequestContext, request: RequestRow): Promise<RequestRow | undefined> {
+  const { isResumable, moves, receivedBy = [], dueAt = Infinity } = request;
+  const isUntouched = isResumable === true && moves !== undefined && !hasStarted(request);
+  if (!isUntouched || Date.now() - dueAt <= RESTART_MS) return undefined;
+  const taker = await takerOf(context, request);
+  if (taker === undefined || !receivedBy.includes(taker)) return undefined;
+  const moved = await moveRequest(context, request, { address: taker, uid: undefined });
+  return moved === undefined || moved.moves === moves ? undefined : advance(context, moved);
 }

@@ -1,5 +1,5 @@
 /**
- * Returns a role's request to the role's queue, when the holder that has it is leaving or has been retired.
+ * Returns a role's request to the role's queue, when the holder that has it is leaving, offline or retired.
  *
  * Invariants
  * 1. A move is one compare-and-set that makes the request unsent again. Whoever advances it next sends it, as after a crash.

@@ -11,6 +11,8 @@ import { apply } from "./apply.ts";
 import { type RequestContext, readRequestByRef, recallRequest } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { moveRequest } from "./move.ts";
+import { isInRoleQueue, takerOf } from "./position.ts";
+import { isOnline } from "./presence.ts";
 import { endOf, mayAnswer, readReply } from "./replies.ts";
 import { reportOf, unknownRequest } from "./report.ts";
 import { endRequest, followAncestors } from "./settle.ts";
@@ -25,9 +27,12 @@ export async function handleAsRecipient(
   caller: Caller,
 ): Promise<RequestReport> {
   const agentUid = context.isOpen ? undefined : caller.uid;
-  const me = { agent: dotForm(caller.principal), agentUid, hasAgentPresence: args.hasPresence };
+  const { hasPresence: hasAgentPresence, isResumable } = args;
+  const me = { agent: dotForm(caller.principal), agentUid, hasAgentPresence, isResumable };
   const request = (await tryShortForm(context, args, me)) ?? (await checkOrBegin(context, args, me));
-  return args.op === "check" && args.handBack === true ? handBack(context, request, caller) : reportOf(request);
+  if (args.op === "check" && args.handBack === true) return handBack(context, request, caller);
+  const isLeftToOthers = request.isResumable === true && request.end === undefined && request.agent !== me.agent;
+  return { ...reportOf(request), ...(isLeftToOthers && { isLeftToOthers }) };
 }
 
 async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow | undefined> {
@@ -82,7 +87,23 @@ async function checkOrBegin(context: RequestContext, args: RecipientArgs, me: Ag
   const hasBegun = request.agent === me.agent && request.agentUid === me.agentUid;
   if (request.end !== undefined) return stored.end === undefined ? request : noteLateWork(context, request, me);
   if (hasBegun) return noteActivity(context, request, args);
-  return op === "check" ? request : (await apply(context, request, { kind: "started", by: me, isFirst: false })).row;
+  if (op === "check" || (await staysWithHolder(context, request, args, me))) return request;
+  return (await apply(context, request, { kind: "started", by: me, isFirst: false, from: request.agent })).row;
+}
+
+/** A resumable request stays with a holder that is online, unless the role's queue shows that this holder has lost it. */
+async function staysWithHolder(
+  context: RequestContext,
+  request: RequestRow,
+  args: RecipientArgs,
+  me: Agent,
+): Promise<boolean> {
+  const { isResumable, hasAgentPresence, agent, agentUid } = request;
+  if (isResumable !== true || hasAgentPresence !== true || agent === undefined) return false;
+  if (!(await exists(context, agent, agentUid)) || !(await isOnline(context, agent))) return false;
+  // The holder acknowledges the message once it has saved a copy. If it was restarted before that, the queue delivers it again.
+  const mayBeRedelivered = args.isFirstDelivery !== true && (await isInRoleQueue(context, request));
+  return !mayBeRedelivered || ((await takerOf(context, request)) ?? me.agent) !== me.agent;
 }
 
 /** A program can log the request's text for as long as its handler runs, and an erasure must know how long that was. */

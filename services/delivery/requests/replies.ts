@@ -67,6 +67,7 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
     at,
     replySeq: entry.seq,
     conversationLost: declared.conversationLost ?? hasLostConversation(request, message.from.id, declared),
+    conversationShortened: declared.conversationShortened === true || undefined,
     conversationId: declared.conversationId,
   };
   if (state !== "answered" || schema === undefined) return end;

@@ -18,6 +18,7 @@ export function reportOf(request: RequestRow): RequestReport {
     hasSchema: schema !== undefined,
     ...(agent !== undefined && state !== "waiting" && { agent }),
     ...(end !== undefined && { endedAt: end.at, conversationLost: end.conversationLost === true }),
+    ...(end?.conversationShortened === true && { conversationShortened: true }),
     ...(end?.reason !== undefined && { reason: end.reason }),
     ...(retriedAs !== undefined && { retriedAs }),
   };

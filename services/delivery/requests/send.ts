@@ -15,7 +15,7 @@ import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
 import { type Changed, apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
-import { isAvailable } from "./presence.ts";
+import { isAvailable, isOnline } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
 import type { Route } from "./transition.ts";
 
@@ -66,7 +66,7 @@ export async function sendRouted(
   return (await apply(context, request, { kind: "sent", moves, seq })).row;
 }
 
-/** A follow-up to a role goes directly to the holder that has the conversation. */
+/** A follow-up to a role goes directly to the holder that has the conversation, unless any holder will do and that one is away. */
 async function chooseRoute(context: RequestContext, request: RequestRow, thread?: ThreadRow): Promise<Route> {
   const { to, isThreadInherited } = request;
   const { agent, agentUid, conversation, conversationId, isConversationErased } = thread ?? {};
@@ -78,8 +78,10 @@ async function chooseRoute(context: RequestContext, request: RequestRow, thread?
   // The sender of such a child has asked for any holder, so it must not wait for this one.
   if (isThreadInherited === true && (thread?.isAgentPlainClient === true || !(await isAvailable(context, agent))))
     return chosen;
+  const isResumable = thread?.isAgentResumable;
+  if (isResumable === true && !(await isOnline(context, agent))) return chosen;
   const hasRole = await holdsRole(context, agent, to.role, agentUid);
-  return hasRole ? { ...chosen, route: { agent }, recipientUid: agentUid } : chosen;
+  return hasRole ? { ...chosen, route: { agent }, recipientUid: agentUid, isResumable } : chosen;
 }
 
 function messageOf(

@@ -51,8 +51,8 @@ export function waitingOf(request: RequestRow): Waiting | undefined {
   const phase = phaseOf(request);
   // It matters whether a client has taken one that was released or handed over. See `holder.ts`.
   const isQueued = phase === "routed" && request.unsent === undefined && request.releasedAt === undefined;
-  if (request.ancestors !== undefined || request.isHandedOver === true || !(phase === "held" || isQueued))
-    return undefined;
+  const isObserved = request.ancestors !== undefined || request.isHandedOver === true || request.isResumable === true;
+  if (isObserved || !(phase === "held" || isQueued)) return undefined;
   return { messageId, sender, caller, to, heldFor, route, recipientUid, expiresAt, after };
 }
 

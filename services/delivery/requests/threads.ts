@@ -163,6 +163,7 @@ function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<Thre
       agentUid,
       isAgentAbsent: false,
       isAgentPlainClient: startedAt === undefined || undefined,
+      isAgentResumable: request.isResumable,
       conversationId: end?.conversationId,
       isConversationErased: answeredIn !== thread.conversation || undefined,
     };

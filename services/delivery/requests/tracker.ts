@@ -23,6 +23,7 @@ import { Fairness } from "./fairness.ts";
 import { readLifecycles, withOwnLookups } from "./lifecycles.ts";
 import { createLookup, keepIndexing } from "./lookup/lookup.ts";
 import { OpenRequests } from "./open-requests.ts";
+import { hasOnlineHolder } from "./presence.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { monitorHealth } from "./health/monitor.ts";
 import type { HealthThresholds } from "./health/thresholds.ts";
@@ -76,9 +77,16 @@ export function trackRequests(
     rows: createRowMemory(connectionChanges),
     changeInOrder: createKeyedQueue(),
     taskListings: createTaskListings(records, connectionChanges),
-    conversations: new ConversationStore({ nc: store, space, maxBytes: maxConversationBytes, connectionChanges }),
+    conversations: new ConversationStore({
+      nc: store,
+      space,
+      maxBytes: maxConversationBytes,
+      connectionChanges,
+      onUsage: telemetry.onConversations,
+    }),
     open,
     waitingReason: createWaitingReason({ space, store, isOpen: options.isOpen }),
+    hasOnlineHolder: createRecentReads((role) => hasOnlineHolder({ space, store }, role)).get,
     roleKeepsText: roleLimits.keepsText,
     fairness: new Fairness({
       open,

@@ -16,7 +16,7 @@ import { resultOf } from "./report.ts";
 import { hasStarted, isAnswered, isGivenUp, isSameTarget } from "./state.ts";
 
 type Change = Partial<RequestRow>;
-export type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence"> & { readonly agent: string };
+export type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence" | "isResumable"> & { readonly agent: string };
 export type Route = Change & { readonly route: RequestTarget };
 
 /** These change only an open request. */
@@ -27,8 +27,8 @@ type OpenEvent =
   | { kind: "sent"; moves: number | undefined; seq: number }
   /** A client has taken or acknowledged its message, without `begin`. */
   | { kind: "received"; moves: number | undefined; taker: string | undefined; isAcknowledged: boolean }
-  /** With `isFirst`, it counts only if no agent has had the request. */
-  | { kind: "started"; by: Agent; isFirst: boolean }
+  /** With `isFirst`, it counts only if no agent has had the request. A resumable one is taken only from the agent `from`. */
+  | { kind: "started"; by: Agent; isFirst: boolean; from?: string | undefined }
   | { kind: "active"; agent: string; activeAt: number; isBack: boolean }
   | { kind: "stopped"; by: Agent }
   /** It returns to its role's queue, whose last sequence is `lastSeq`. `seen` is the row on which that was decided. */
@@ -101,6 +101,7 @@ function openChangeOf(row: RequestRow, event: OpenEvent, now: number): Change | 
       return { ...withReceiver(row, event.taker), ...(event.isAcknowledged && { isAcknowledged: true }) };
     case "started": {
       if (event.isFirst && (hasStarted(row) || moves !== undefined)) return undefined;
+      if (row.isResumable === true && ![undefined, event.by.agent, event.from].includes(agent)) return undefined;
       const times = row.startedAt === undefined ? { startedAt: now } : { activeAt: now, stoppedAt: undefined };
       return { ...event.by, ...asReceived(row), ...withReceiver(row, agent), ...times };
     }
@@ -159,7 +160,7 @@ function effectsWithoutChange(row: RequestRow, event: RequestEvent): Effect[] {
 function endedOf(row: RequestRow, { end, by, usage }: Extract<OpenEvent, { kind: "ended" }>): Change {
   return {
     ...by,
-    ...(by !== undefined && by.agent !== row.agent && withReceiver(row, row.agent)),
+    ...(by !== undefined && by.agent !== row.agent && { ...withReceiver(row, row.agent), isResumable: undefined }),
     ...(by && withUsage(row, by.agent, usage)),
     end,
     unsent: undefined,

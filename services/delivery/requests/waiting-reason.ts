@@ -1,10 +1,9 @@
 /** Tells a sender why its request has not started. It names no agent, and nothing that a peer could not read from presence. */
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
-import { currentReadLists } from "../../../shared/identity/server/read-lists.ts";
 import type { RosterEntry } from "../../../shared/messaging/contract/presence.ts";
 import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { RequestContext } from "./context.ts";
-import { presenceOf } from "./presence.ts";
+import { holdersOf, presenceOf } from "./presence.ts";
 import { phaseOf } from "./state.ts";
 
 export const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
@@ -60,8 +59,3 @@ async function whyUnavailable(space: Space, target: RequestTarget): Promise<stri
 
 const reasonOf = ({ condition }: RosterEntry): string =>
   Object.entries(BY_CONDITION).find(([code]) => code === condition?.code)?.[1] ?? PAUSED;
-
-async function holdersOf({ store, space }: Space, role: string): Promise<string[]> {
-  const lists = await currentReadLists(store, space);
-  return lists.filter(({ row }) => row.role === role).map(({ key }) => key.slice(0, key.lastIndexOf(".")));
-}

@@ -27,6 +27,11 @@ export function requestTelemetry({
     help: "Age of the oldest request that has not ended, or 0.",
     labels: ["space"],
   });
+  const conversations = metrics.gauge({
+    name: `${metrics.prefix}conversations_used_ratio`,
+    help: "Size of the stored conversations of model agents, divided by their limit. At 1, those agents can start no new work.",
+    labels: ["space"],
+  });
   const rolesOf = roleTelemetry(metrics);
   return (space) => {
     const roles = rolesOf(space);
@@ -42,6 +47,7 @@ export function requestTelemetry({
         open.set({ space }, count);
         oldest.set({ space }, oldestAgeMs / 1000);
       },
+      onConversations: ({ bytes, maxBytes }) => conversations.set({ space }, bytes / maxBytes),
       onError: (error) => log.warn("Cannot check the open requests; trying again", { space, error }),
     };
   };

@@ -13,7 +13,10 @@ import type { RequestTelemetry } from "../requests/context.ts";
 import { type OpenRequest, answerMsOf, queueMsOf } from "../requests/health/history.ts";
 import { sumUsage } from "../../../shared/requests/sum-usage.ts";
 
-export type RoleTelemetry = Omit<RequestTelemetry, "onLimit" | "onCallerLimit" | "onSwept" | "onError">;
+export type RoleTelemetry = Omit<
+  RequestTelemetry,
+  "onLimit" | "onCallerLimit" | "onSwept" | "onConversations" | "onError"
+>;
 type Series = { readonly space: string; readonly role: string; readonly publication: string };
 
 /** No role can have these names. */

@@ -150,7 +150,8 @@ function outcomeOf(step: Step, report: RequestReport): EffectOutcome {
     return { ...failedStep({ code, message: `the request to ${nameOf(step)} ended as ${state}: ${answer}` }), endedAt };
   }
   const { usage = UNKNOWN_USAGE } = report;
-  const result = { id, state, thread, agent, text: answer, value, files, conversationLost, usage };
+  const shortened = report.conversationShortened === true && { conversationShortened: true };
+  const result = { id, state, thread, agent, text: answer, value, files, conversationLost, ...shortened, usage };
   if (Buffer.byteLength(JSON.stringify(result)) <= LIMITS.valueBytes) return succeeded(result, endedAt);
   const message = `the answer of ${nameOf(step)} is larger than ${LIMITS.valueBytes / 1024} KiB`;
   return { ...failedStep({ code: ErrorCode.ResourceExhausted, message }), endedAt };

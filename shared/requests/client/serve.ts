@@ -123,11 +123,12 @@ const failureOf = (thrown: unknown): RequestAnswer => ({
 
 /** Returns the reply's stream sequence. */
 async function reply({ session, closing }: Server, item: InboxItem, result: RequestAnswer): Promise<number> {
-  const { state = "answered", value, files = [], conversationLost, usage } = result;
+  const { state = "answered", value, files = [], conversationLost, conversationShortened, usage } = result;
   const ending: ReplyPart = {
     kind: REPLY_PART,
     state,
     ...(conversationLost !== undefined && { conversationLost }),
+    ...(conversationShortened === true && { conversationShortened }),
     ...(usage !== undefined && { usage }),
   };
   const parts: Part[] = [

@@ -116,6 +116,8 @@ export type RequestAnswer = {
   readonly files?: readonly FileToSend[];
   /** Whether you lacked the earlier conversation of a follow-up. Default: true if another agent had it. */
   readonly conversationLost?: boolean;
+  /** Set it if your model saw only a part of the conversation. */
+  readonly conversationShortened?: boolean;
   /** What your model has used, without the requests that you made. It is added to the `usage` of the result. */
   readonly usage?: Usage;
 };

@@ -11,7 +11,7 @@ import type { RequestLink } from "./link.ts";
 
 /** The result of `session.requests.begin`. */
 export type RequestWork = {
-  /** Aborted when nobody needs the answer any more. Check it before you start, because that can already be so. */
+  /** Aborted when nobody needs your answer any more. Check it before you start, because that can already be so. */
   readonly signal: AbortSignal;
   /** Shows the sender more of the answer. It never waits, and the text is not stored. Even `""` tells `cotal doctor` that you make progress. */
   readonly write: (text: string) => void;
@@ -61,7 +61,7 @@ export function termsOf({
  * A child that is past its parent's deadline may have been handed over, so it waits for the service instead.
  */
 export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
-  const { id: messageId, from, parts = [], deliveries } = message;
+  const { id: messageId, from, parts = [], deliveries, isResumable } = message;
   const terms = termsOf({ id: messageId, parts });
   const { expiresAt = terms?.expiresAt ?? Infinity, ownExpiresAt = terms?.ownExpiresAt ?? expiresAt } = message;
   const isFirstDelivery = deliveries === 1;
@@ -78,11 +78,18 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
     // While the service is unavailable, it is not waited for beyond the deadline.
     const patience = { signal: link.closing, limitMs: Math.min(RESTART_MS, Math.max(0, ownExpiresAt - Date.now())) };
     const own =
-      op === "begin" ? { hasPresence: link.isPresent() } : { idleMs: Math.round(performance.now() - activeAt) };
+      op === "begin"
+        ? { hasPresence: link.isPresent(), ...(isResumable === true && { isResumable }) }
+        : { idleMs: Math.round(performance.now() - activeAt) };
     try {
-      const { state } = await link.command({ op, sender: from.id, messageId, ...own, ...hints }, patience);
+      const { state, isLeftToOthers } = await link.command(
+        { op, sender: from.id, messageId, ...own, ...hints },
+        patience,
+      );
       op = "check";
       if (!isOpenState(state)) endAs(state);
+      if (isLeftToOthers === true)
+        unneeded.abort(notExecuted(ErrorCode.Cancelled, "another holder continues the request"));
       return state;
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.

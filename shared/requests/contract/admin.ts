@@ -6,6 +6,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { A2A_TASK_ID } from "./a2a-tasks.ts";
+import { ModelStep, ResultStep } from "./conversations.ts";
 import { REQUEST_ID, REQUEST_LIMITS, RequestReport, RequestState, RequestTarget } from "./requests.ts";
 import { RequestUsage } from "./usage.ts";
 
@@ -14,8 +15,11 @@ export const REQUEST_ADMIN_LIMITS = {
   /** Of one `request-show`. */
   shownDescendants: 200,
   shownApprovals: 100,
+  /** Of the model calls and tool calls, as JSON. */
+  shownCallBytes: 96 * 1024,
   /** In characters. A longer text ends with an ellipsis. */
   textLength: 8000,
+  callTextLength: 1000,
   reasonLength: 200,
 } as const;
 
@@ -86,6 +90,35 @@ export const ApprovalEntry = z.object({
 });
 export type ApprovalEntry = z.infer<typeof ApprovalEntry>;
 
+/** A call that a model agent has made for a request, to its model or to a tool. */
+export const CallEntry = z.discriminatedUnion("kind", [
+  ModelStep.pick({ kind: true, model: true, tokens: true, cost: true, durationMs: true, stoppedEarly: true }).extend({
+    request: RequestId,
+    /** Without the model's reasoning. */
+    text: z.string(),
+    /** The names of the tools that it has called. */
+    tools: z.array(z.string()),
+  }),
+  z.object({
+    kind: z.literal("tool"),
+    request: RequestId,
+    tool: z.string(),
+    arguments: z.string(),
+    outcome: z.enum([...ResultStep.shape.outcome.options, "under-way"]),
+    result: z.string().optional(),
+    durationMs: z.int().optional(),
+  }),
+]);
+export type CallEntry = z.infer<typeof CallEntry>;
+
+export const RequestCalls = z.object({
+  /** Request by request, in the order of `descendants`. A tool call follows the model call that has made it. */
+  shown: z.array(CallEntry),
+  /** Beyond the limit: the further calls of the last request that was read, and the further requests that have calls. */
+  omitted: z.object({ calls: z.int(), requests: z.int() }),
+});
+export type RequestCalls = z.infer<typeof RequestCalls>;
+
 export const RequestDetails = z.object({
   request: RequestEntry,
   /** The first request of its tree, if that is another one. */
@@ -102,6 +135,8 @@ export const RequestDetails = z.object({
   approvals: z.array(ApprovalEntry.extend({ request: RequestId })),
   /** How many descendants and approvals are beyond the limits. */
   omitted: z.int(),
+  /** Of the request and its descendants. Unset if none are stored. */
+  calls: unlisted(RequestCalls),
 });
 export type RequestDetails = z.infer<typeof RequestDetails>;
 

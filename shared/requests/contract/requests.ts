@@ -155,6 +155,8 @@ export const RequestReport = z.object({
   retriedAs: unlisted(RequestId),
   /** The answer to `handBack`, if the request is left to another holder. */
   isHandedBack: unlisted(z.boolean()),
+  /** For a recipient: the request is resumable, and another holder has it or will get it. */
+  isLeftToOthers: unlisted(z.boolean()),
   /** For the sender of an open request: the delivery service's address. Only updates from there may be believed. */
   reporter: unlisted(z.string()),
 });

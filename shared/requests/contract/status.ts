@@ -34,6 +34,8 @@ export type RequestStatus = {
   readonly replyId?: string;
   /** True if the agent answered a follow-up without the thread's earlier conversation. */
   readonly conversationLost: boolean;
+  /** Set if the conversation had outgrown the agent's model, which therefore saw only a part of it. */
+  readonly conversationShortened?: boolean;
   /** In epoch milliseconds. */
   readonly expiresAt: number;
   readonly endedAt?: number;
@@ -76,6 +78,7 @@ export function statusOfReport(report: RequestReport): RequestStatus {
     ...(listed !== undefined && { parts: listed }),
     ...(reply !== undefined && { replyId: reply.id }),
     conversationLost: report.conversationLost === true,
+    ...(report.conversationShortened === true && { conversationShortened: true }),
     expiresAt,
     ...(endedAt !== undefined && { endedAt }),
     ...(usage !== undefined && { usage }),

@@ -8,6 +8,7 @@ import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { A2A_TASK_ID } from "../../requests/contract/a2a-tasks.ts";
 import { REQUEST_ID, REQUEST_LIMITS } from "../../requests/contract/requests.ts";
@@ -75,8 +76,8 @@ export const RequestEraseAnswer = z.object({
   requests: z.array(ErasedRequest),
   /** The runs of the erased A2A tasks. */
   runs: z.array(RunId),
-  /** What this call has removed. */
-  removed: z.object({ requests: count, tasks: count, messages: count, files: count }),
+  /** What this call has removed. `rounds` are those of model agents' conversations. */
+  removed: z.object({ requests: count, tasks: count, messages: count, files: count, rounds: unlisted(count) }),
   remaining: z.array(Remainder),
   cursor: RequestEraseArgs.shape.cursor,
 });

@@ -1,7 +1,8 @@
 /** An SDK session that plays a model agent. */
 import type { ConversationEntry, RoundRef, Step } from "../../../shared/requests/contract/conversations.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import type { RequestWork } from "../../../shared/requests/client/work.ts";
-import type { Session } from "../../../shared/sdk/index.ts";
+import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { take } from "../../support/spaces/sessions.ts";
 
 export const input = (text: string): Step[] => [{ kind: "input", text }];
@@ -29,9 +30,17 @@ export async function readEntries(session: Session, ref: RoundRef): Promise<Conv
 export const readTexts = async (session: Session, ref: RoundRef): Promise<string[]> =>
   (await readEntries(session, ref)).map(({ steps }) => steps[0].text);
 
-/** Takes the next request, begins it as resumable, and acknowledges its message. */
+/** Takes the next request, acknowledges its message, and begins it as resumable. */
 export async function beginNext(session: Session) {
-  const [message] = await take(session, 1);
+  for (;;) {
+    const [item] = await take(session, 1);
+    if (requestIdOf(item.id) !== undefined) return begin(session, item);
+  }
+}
+
+/** Begins a request from a copy of its message, as after a restart. */
+export async function begin(session: Session, { id, from }: Pick<InboxItem, "id" | "from">) {
+  const message = { id, from };
   const work: RequestWork = await session.requests.begin({ ...message, isResumable: true });
   const ref = { request: { sender: message.from.id, messageId: message.id } };
   const answer = async (fields: object = {}): Promise<void> => {

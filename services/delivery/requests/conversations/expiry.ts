@@ -16,14 +16,17 @@ import { THREAD_TTL_SECONDS } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 
 export function expireConversations(context: RequestContext, signal: AbortSignal): void {
-  const { store, space, telemetry } = context;
+  const { store, space, conversations, telemetry } = context;
   const retentionSeconds = async (): Promise<number> => {
     const { maxAgeSeconds } = await historyLimits(store, spaceNames(space).dm);
     return Math.min(maxAgeSeconds ?? Infinity, THREAD_TTL_SECONDS);
   };
   // What would be too old before the next sweep goes now.
-  const sweep = (retentionMs: number): Promise<void> =>
-    removeBefore(context, Date.now() - retentionMs + sweepIntervalMs(retentionMs));
+  const sweep = async (retentionMs: number): Promise<void> => {
+    await removeBefore(context, Date.now() - retentionMs + sweepIntervalMs(retentionMs));
+    // This updates the metric.
+    await conversations.usage();
+  };
   void sweepUntilStopped({ retentionSeconds, sweep, onFault: telemetry.onError }, signal);
 }
 

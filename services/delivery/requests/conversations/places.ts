@@ -21,7 +21,7 @@ export function placeOf(request: RequestRow, own?: { agent: string; name: string
     conversation: own ?? { senderUid: sender.uid, to, id: conversation },
     sender: dotForm(sender),
     id: messageId,
-    request: { senderUid: sender.uid, thread: threadOf(request), root: ancestors?.[0] },
+    request: { senderUid: sender.uid, thread: threadOf(request), ancestors },
   };
 }
 

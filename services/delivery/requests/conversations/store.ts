@@ -23,7 +23,12 @@ import { subjectCounts } from "../../../../shared/core/broker/streams/subject-co
 import { upToEntries } from "../../../../shared/core/cache-limit.ts";
 import { encodeJson, parseJson } from "../../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../../shared/core/contract/names.ts";
-import { EntryRow, type RoundFilter, roundsSubject } from "../../../../shared/requests/conversation-rows.ts";
+import {
+  EntryRow,
+  type RoundFilter,
+  type RoundPlace,
+  roundsSubject,
+} from "../../../../shared/requests/conversation-rows.ts";
 
 /** The broker keeps each round's subject in memory, so many small rounds must reach the limit too. */
 const ROUND_BYTES = 8 * 1024;
@@ -42,6 +47,7 @@ type StoreOptions = {
   readonly space: string;
   readonly maxBytes: number;
   readonly connectionChanges: () => number;
+  readonly onUsage: (usage: ConversationUsage) => void;
 };
 
 export class ConversationStore {
@@ -75,6 +81,11 @@ export class ConversationStore {
   async *entries(subject: string, after = 0): AsyncGenerator<Entry, undefined> {
     for await (const stored of entriesAfter(this.#options.nc, { stream: this.stream, filter: subject, after }))
       yield entryOf(stored);
+  }
+
+  /** Returns undefined if the round has just been removed. */
+  async placeOf(subject: string): Promise<RoundPlace | undefined> {
+    return (await this.entries(subject).next()).value?.row.place;
   }
 
   async subjectAt(seq: number): Promise<string | undefined> {
@@ -113,9 +124,15 @@ export class ConversationStore {
   }
 
   async usage(): Promise<ConversationUsage> {
-    const { nc, maxBytes } = this.#options;
+    const { nc, maxBytes, onUsage } = this.#options;
     const { bytes, num_subjects: rounds = 0 } = (await streamInfo(nc, this.stream)).state;
-    return { bytes: bytes + rounds * ROUND_BYTES, maxBytes };
+    const usage = { bytes: bytes + rounds * ROUND_BYTES, maxBytes };
+    onUsage(usage);
+    return usage;
+  }
+
+  async isEmpty(): Promise<boolean> {
+    return (await this.usage()).bytes === 0;
   }
 
   recentUsage(): Promise<ConversationUsage> {

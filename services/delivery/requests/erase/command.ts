@@ -32,6 +32,7 @@ import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
 import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, unusedEndpoints } from "./remainders.ts";
+import { removeRoundsOfRequests, removeRoundsOfSender } from "./rounds.ts";
 import { type Selection, select, selectedRequests } from "./select.ts";
 import { buryTask, restartConversation } from "./tombstones.ts";
 
@@ -78,6 +79,7 @@ async function eraseRequests(
   }
 
   answer.removed.requests += await bury(context, requests);
+  countRounds(answer, await removeRoundsOfRequests(context, [...rootsOf.keys()], requests));
   await removeContent(context, [...rootsOf.keys()], requests, answer);
   for (const [selection, roots] of rootsOf) {
     answer.remaining.push(...(await remaindersOf(context, selection, roots)));
@@ -96,6 +98,12 @@ async function begin(context: RequestContext, selection: Selection, answer: Requ
   answer.removed.tasks += buried.filter(Boolean).length;
   answer.runs = tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : []));
   answer.removed.requests += await buryExpiredRequests(context, sender, isEverything ? "all" : threads);
+  countRounds(answer, await removeRoundsOfSender(context, selection));
+}
+
+function countRounds(answer: RequestEraseAnswer, count: number): void {
+  answer.removed.rounds = (answer.removed.rounds ?? 0) + count;
+  answer.isKnown ||= count > 0;
 }
 
 async function readPage(context: RequestContext, selection: Selection, from: number, limit: number): Promise<Page> {

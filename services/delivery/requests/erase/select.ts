@@ -18,6 +18,8 @@ export type Selection = {
   readonly sender: Principal;
   /** Whether all its messages and files are erased. */
   readonly isEverything: boolean;
+  /** Set if only the requests of this lifecycle are erased. */
+  readonly uid?: string;
   readonly tasks: readonly A2aTaskRow[];
   /** Selects requests by their thread, and messages by their `contextId`. */
   readonly threads: readonly string[];
@@ -68,7 +70,14 @@ function selectRunSender({ address, uid }: RunSender): Selection {
   if (sender === undefined) throw badRequest(`${address} is not in the form owner.actor`);
   if (uid === undefined) return everythingOf(sender);
   // An agent of another run can have the same name.
-  return { sender, isEverything: false, tasks: [], threads: [], requests: (request) => request.sender.uid === uid };
+  return {
+    sender,
+    uid,
+    isEverything: false,
+    tasks: [],
+    threads: [],
+    requests: (request) => request.sender.uid === uid,
+  };
 }
 
 /** A task's history has the text of all its requests, so they are erased together. */

@@ -1,4 +1,4 @@
-/** Describes one request with its descendants, and the approvals that their agents have asked for. */
+/** Describes one request with its descendants, the approvals that their agents have asked for, and those agents' calls. */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { REQUEST_ADMIN_LIMITS, type RequestDetails } from "../../../../shared/requests/contract/admin.ts";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
@@ -8,6 +8,7 @@ import { settle } from "../settle.ts";
 import { readChildren } from "../tree.ts";
 import { sumUsage } from "../../../../shared/requests/sum-usage.ts";
 import { readApprovals } from "./approvals.ts";
+import { readCalls } from "./calls.ts";
 import { describeParts, entryOf, readContent, readReplyText, shortened } from "./entry.ts";
 import { contextIdOf } from "./contexts.ts";
 import { whyNoRetry } from "./retry.ts";
@@ -19,10 +20,11 @@ export async function showRequest(context: RequestContext, stored: RequestRow): 
   const request = await settle(context, stored);
   const descendants = await readDescendants(context, request);
   const shown = descendants.slice(0, shownDescendants);
-  const [content, reply, approvals] = await Promise.all([
+  const [content, reply, approvals, calls] = await Promise.all([
     readContent(context, request),
     readReplyText(context, request),
     readApprovals(context, [request, ...shown]),
+    readCalls(context, [request, ...descendants]),
   ]);
   return {
     request: { ...(await entryOf(context, request)), contextId: await contextIdOf(context, request) },
@@ -34,6 +36,7 @@ export async function showRequest(context: RequestContext, stored: RequestRow): 
     descendants: await mapConcurrent(shown, CONCURRENCY, (each) => entryOf(context, each)),
     approvals: approvals.slice(0, shownApprovals),
     omitted: descendants.length - shown.length + Math.max(0, approvals.length - shownApprovals),
+    calls,
   };
 }
 

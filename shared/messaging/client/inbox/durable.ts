@@ -10,9 +10,11 @@
 import type { ConsumerInfo } from "@nats-io/jetstream";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { apiRequest } from "../../../core/broker/api.ts";
+import { headerTextOf } from "../../../core/broker/headers.ts";
 import { shortAckSubject } from "../../../core/contract/ack-subject.ts";
 import { AckBody, jsApi, nakBody, parseAck } from "../../../core/contract/broker-subjects.ts";
 import { digestOf } from "../../../core/contract/canonical.ts";
+import { Header } from "../../../core/contract/headers.ts";
 import { type Delivery, RejectReason } from "../../contract/message.ts";
 import type { DeliveryKind } from "../../../core/contract/subjects.ts";
 import type { Backstop } from "./backstop.ts";
@@ -161,7 +163,11 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     if (!isExpected(read.delivery, options.expected)) {
       return terminate(reply, RejectReason.MalformedSubject, "addressed to another recipient");
     }
-    const keys = duplicateKeysOf(read.delivery, ack.streamSequence);
+    const keys = duplicateKeysOf(
+      read.delivery,
+      ack.streamSequence,
+      rail === "role" ? movesOf(message, read.delivery) : "",
+    );
     const { key } = keys;
     const receipt: AckSubject = { subject: reply, info: ack, epoch: options.requiresTake?.epoch() };
     // A duplicate of a message that is not handled yet. Both are acknowledged together.
@@ -244,12 +250,19 @@ export function createDurableReader(options: DurableOptions): DurableReader {
 }
 
 /** Returns the keys by which duplicates are recognised. A message without an id matches only its own redeliveries. */
-function duplicateKeysOf(delivery: Delivery, seq: number): Identity {
-  const key = messageKey(delivery);
+function duplicateKeysOf(delivery: Delivery, seq: number, moves: string): Identity {
+  const key = messageKey(delivery)?.concat(moves);
   const { from, message } = delivery;
   return { key, same: key ?? digestOf(encoder.encode(JSON.stringify([seq, from, message.ts, message.parts]))) };
 }
 
+/** A request that has returned to its role's queue is stored as `ID.MOVES`. It is new work, also for a holder that has had it. */
+function movesOf(stored: Msg, { message }: Delivery): string {
+  const [, id, moves = ""] = MOVED_ID.exec(headerTextOf(stored)) ?? [];
+  return id === message.id ? moves : "";
+}
+
+const MOVED_ID = new RegExp(`^${Header.MsgId}: (.+)(\\.\\d+)$`, "m");
 const encoder = new TextEncoder();
 
 function isExpected({ subject }: Delivery, expected: DurableOptions["expected"]): boolean {
