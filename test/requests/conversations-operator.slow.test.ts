@@ -174,7 +174,9 @@ test("erasing a caller removes the rounds of its messages, which then get no fur
 
 test("a restore keeps conversations, and sends resumable requests again", async () => {
   const [original, restored] = [await startLocalSpace(), await createLocalSpace()];
-  onTestFinished(async () => void (await Promise.all([original.stop(), restored.stop()])));
+  onTestFinished(async () => {
+    await Promise.all([original.stop(), restored.stop()]);
+  });
   const signIn = ({ sessions, state }: LocalSpace, actor: string) =>
     sessions.own({ credentials: signedIn({ actor, state }) });
   const ask = (session: Session, text: string) =>
@@ -240,4 +242,15 @@ test("a full store refuses new rounds, and the age limit of direct messages make
   await small.json("limits", "set", "dm", "--age", "1h");
   await expect.poll(tryNewRound, POLL).toBe("stored");
   expect((await readTexts(agent, refOf("started"))).map((text) => text[0]).slice(0, 2)).toEqual(["y", "c"]);
+});
+
+test("the request of a role's last holder outlasts that holder, and goes to its successor", async () => {
+  const [caller, first] = [await member(), await member()];
+  const { request } = await round(caller.session, first, "begun");
+  await space.json("actor", "revoke", first.actor);
+  await expect.poll(async () => (await request.status()).state, POLL).not.toBe("working");
+  expect(await request.status()).toMatchObject({ state: "waiting" });
+
+  const successor = await space.sessions.minted({ actor: "successor", ...first.role });
+  expect(await readTexts(successor, (await beginNext(successor)).ref)).toEqual(["begun"]);
 });

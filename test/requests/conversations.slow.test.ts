@@ -77,7 +77,7 @@ test("an entry is written once, and a repeat succeeds", async () => {
   await expect(append(session, ref, 1, "other")).rejects.toMatchObject({ code: "conflict" });
   await expect(append(session, ref, 1, "text 1", 7)).rejects.toMatchObject({ code: "conflict" });
   const raced = await Promise.allSettled(["a", "b", "c", "d"].map((text) => append(session, ref, 3, text)));
-  expect(raced.map((each) => each.reason?.code ?? "stored").toSorted()).toEqual([
+  expect(raced.map((each) => String(each.reason?.code ?? "stored")).toSorted()).toEqual([
     "conflict",
     "conflict",
     "conflict",

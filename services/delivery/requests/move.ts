@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A move is one compare-and-set that makes the request unsent again. Whoever advances it next sends it, as after a crash.
- * 2. A request moves only while another actor has the role. Otherwise its sender would wait for nobody.
+ * 2. A request moves only while another actor has the role. Otherwise its sender would wait for nobody. But a resumable
+ *    request has left the queue only because its holder acknowledges early, so it returns there unless it is handed back.
  */
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -27,10 +28,11 @@ export async function moveRequest(
   context: RequestContext,
   request: RequestRow,
   from: Holder,
+  needsOtherHolder = request.isResumable !== true,
 ): Promise<RequestRow | undefined> {
   const { to, route, unsent, content = unsent } = request;
   if ("agent" in to || route === undefined || content === undefined) return undefined;
-  if (!(await hasOtherHolder(context, to.role, from))) return undefined;
+  if (needsOtherHolder && !(await hasOtherHolder(context, to.role, from))) return undefined;
   const isElsewhere = (holderOf(request) ?? from).address !== from.address;
   if (isElsewhere || (await isInRoleQueue(context, request))) return request;
 

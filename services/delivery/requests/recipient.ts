@@ -123,6 +123,6 @@ async function noteActivity(context: RequestContext, request: RequestRow, args: 
 
 async function handBack(context: RequestContext, request: RequestRow, caller: Caller): Promise<RequestReport> {
   const holder = { address: dotForm(caller.principal), uid: caller.uid };
-  const moved = request.end === undefined ? await moveRequest(context, request, holder) : undefined;
+  const moved = request.end === undefined ? await moveRequest(context, request, holder, true) : undefined;
   return moved === undefined ? reportOf(request) : { ...reportOf(await advance(context, moved)), isHandedBack: true };
 }
