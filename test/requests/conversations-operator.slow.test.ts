@@ -247,7 +247,7 @@ test("a full store refuses new rounds, and the age limit of direct messages make
 test("the request of a role's last holder outlasts that holder, and goes to its successor", async () => {
   const [caller, first] = [await member(), await member()];
   const { request } = await round(caller.session, first, "begun");
-  await space.json("actor", "revoke", first.actor);
+  await space.json("deprovision", first.session.me.id);
   await expect.poll(async () => (await request.status()).state, POLL).not.toBe("working");
   expect(await request.status()).toMatchObject({ state: "waiting" });
 

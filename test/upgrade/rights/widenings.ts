@@ -13,7 +13,7 @@ export type Widening = {
 
 export const WIDENINGS: readonly Widening[] = [
   {
-    given: [],
+    given: ["pub ep.one.delivery.request.OWNER.ACTOR.UID.*"],
     rights: ["pub ep.one.delivery.conversation.OWNER.ACTOR.UID.*"],
     reason: "An agent reaches only its own conversations, and those of the requests that it holds.",
   },
