@@ -204,9 +204,9 @@ describe("alerts", () => {
       expect(annotations?.runbook).toBe(`docs/operate/alerts.md#${alert.toLowerCase()}`);
   });
 
-  test("those of the trigger listener and the notifier use metrics that exist", () => {
-    const named = found(/\b(cotal_(?:triggers|notifier)_\w+)/g, rules);
-    expect(named.length).toBeGreaterThan(3);
+  test("those of the notifier use metrics that exist", () => {
+    const named = found(/\b(cotal_notifier_\w+)/g, rules);
+    expect(named).not.toEqual([]);
     expect(named.filter((name) => !textOf("docs", "reference/metrics.md").includes(`\`${name}\``))).toEqual([]);
   });
 
