@@ -30,8 +30,11 @@ export class PromptTooLong extends Error {}
 const WRONG_KEY = /API key (?:not valid|expired)/;
 /** Anthropic answers with 400. */
 const NO_CREDIT = /^(?:Your credit balance is too low|You have reached your specified .*API usage limits)/;
-/** OpenAI answers with 429 if one request exceeds the tokens of a minute, so that waiting would never help. */
-const OVER_RATE = /^Request too large for /;
+/**
+ * OpenAI answers with 429 if one request exceeds the tokens of a minute, so that waiting would never help. Ollama answers with 500
+ * if it has dropped the question itself to make room.
+ */
+const ALSO_TOO_LONG = /^Request too large for |^no user query found in messages/;
 /** The statuses of the errors that Anthropic and OpenAI report inside a stream. */
 const STATUS_OF_TYPE: Readonly<Record<string, number>> = {
   invalid_request_error: 400,
@@ -54,7 +57,7 @@ export function explainModelError(thrown: unknown, { model, key }: ModelApi): Er
   }
   const body = APICallError.isInstance(thrown) ? thrown.responseBody : undefined;
   const explained = explainError({ code: status, message: body || said });
-  if (status === 413 || explained.conversation === "full" || OVER_RATE.test(said)) return new PromptTooLong(message);
+  if (status === 413 || explained.conversation === "full" || ALSO_TOO_LONG.test(said)) return new PromptTooLong(message);
   const isUnpaid =
     status === 402 || at(thrown, "data", "error", "code") === "insufficient_quota" || NO_CREDIT.test(said);
   if (isUnpaid) return new Outage(message, { code: "billing" });

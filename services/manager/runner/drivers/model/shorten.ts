@@ -41,6 +41,9 @@ export function shorter(
  * Only the first calls of two rounds are compared, because a model's template can leave the tools out of later ones.
  */
 export function hasServerShortened(earlier: readonly Round[], steps: readonly Step[]): boolean {
+  const hasTooFewTokens = ({ tokens, promptLength }: ModelStep): boolean =>
+    tokens !== undefined && tokens.input < promptLength / MAX_CHARACTERS_PER_TOKEN;
+  if (modelSteps(steps).some(hasTooFewTokens)) return true;
   const [own] = modelSteps(steps);
   return earlier.some((round) => {
     const [other] = modelSteps(round.steps);
