@@ -1,11 +1,12 @@
 /** The rows of requests, threads, A2A tasks and roles' limits, in the records bucket. All but the last have a TTL. */
 import { z } from "zod";
-import type { Principal } from "../core/contract/principals.ts";
+import { type Principal, dotForm } from "../core/contract/principals.ts";
 import { recordKey } from "../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "./contract/a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./contract/answer-schema.ts";
 import { RoleLimits } from "./contract/caller-limits.ts";
 import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget, shortDigest } from "./contract/requests.ts";
+import { Requester } from "./contract/requester.ts";
 import { Usage } from "./contract/usage.ts";
 
 const Sender = z.object({ owner: z.string(), actor: z.string(), uid: z.string() });
@@ -33,6 +34,8 @@ export const RequestRow = z.looseObject({
   sender: Sender,
   /** Set if a workflow run has sent the request, or its tree's root: the actor that started the run. */
   caller: Sender.optional(),
+  /** Set if it is made for someone other than its sender. Read it with `requesterOf`. */
+  requester: Requester.optional(),
   to: RequestTarget,
   /** The lifecycle of the agent in `to` or `route`. A later actor of that name does not get the request. */
   recipientUid: z.string().optional(),
@@ -85,6 +88,8 @@ export const RequestRow = z.looseObject({
   previousAgent: z.string().optional(),
   previousAgentUid: z.string().optional(),
   previousConversationId: z.string().optional(),
+  /** Set if that agent has stored the conversation in the space. */
+  isPreviousAgentResumable: z.boolean().optional(),
   /** Set if no agent has that conversation any more, because it was erased or its agent was retired. */
   isPreviousAgentGone: z.boolean().optional(),
   /** The message's sequence in the role queue or among the direct messages, if known. */
@@ -125,6 +130,14 @@ export const RequestRow = z.looseObject({
   usage: z.record(z.string(), Usage).optional(),
 });
 export type RequestRow = z.infer<typeof RequestRow>;
+
+/** A child that was stored without `requester` still names its root's sender, but not that sender's thread. */
+export function requesterOf({ requester, caller, ancestors, sender, thread, id, erasedAt }: RequestRow): Requester {
+  if (requester !== undefined) return requester;
+  const other = caller === undefined ? ancestors?.[0]?.sender : dotForm(caller);
+  if (other !== undefined) return { id: other };
+  return { id: dotForm(sender), ...(erasedAt === undefined && { thread: thread ?? id }) };
+}
 
 export const ThreadRow = z.looseObject({
   v: z.literal(1),

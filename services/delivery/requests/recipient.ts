@@ -6,7 +6,7 @@
  */
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { RequestArgs, RequestReport } from "../../../shared/requests/contract/requests.ts";
-import type { RequestRow } from "../../../shared/requests/rows.ts";
+import { type RequestRow, requesterOf } from "../../../shared/requests/rows.ts";
 import { apply } from "./apply.ts";
 import { type RequestContext, readRequestByRef, recallRequest } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
@@ -32,7 +32,7 @@ export async function handleAsRecipient(
   const request = (await tryShortForm(context, args, me)) ?? (await checkOrBegin(context, args, me));
   if (args.op === "check" && args.handBack === true) return handBack(context, request, caller);
   const isLeftToOthers = request.isResumable === true && request.end === undefined && request.agent !== me.agent;
-  return { ...reportOf(request), ...(isLeftToOthers && { isLeftToOthers }) };
+  return { ...reportOf(request), requester: requesterOf(request), ...(isLeftToOthers && { isLeftToOthers }) };
 }
 
 async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow | undefined> {

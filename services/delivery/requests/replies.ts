@@ -66,7 +66,7 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
     state,
     at,
     replySeq: entry.seq,
-    conversationLost: declared.conversationLost ?? hasLostConversation(request, message.from.id, declared),
+    conversationLost: hasLostConversation(request, message.from.id, declared),
     conversationShortened: declared.conversationShortened === true || undefined,
     conversationId: declared.conversationId,
   };
@@ -81,7 +81,11 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
   };
 }
 
-function hasLostConversation(request: RequestRow, agent: string, { conversationId }: ReplyPart): boolean {
+function hasLostConversation(request: RequestRow, agent: string, { conversationId, conversationLost }: ReplyPart): boolean {
+  const { isResumable, previousAgent, isPreviousAgentResumable } = request;
+  // An agent that continues from the stored conversation cannot know of an answer that was not stored there.
+  if (isResumable === true && previousAgent !== undefined && isPreviousAgentResumable !== true) return true;
+  if (conversationLost !== undefined) return conversationLost;
   const differ = (earlier: string | undefined, now: string | undefined): boolean =>
     earlier !== undefined && now !== undefined && earlier !== now;
   return (

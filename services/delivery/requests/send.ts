@@ -11,7 +11,7 @@ import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.t
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
-import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
+import { type RequestRow, type ThreadRow, requesterOf } from "../../../shared/requests/rows.ts";
 import { type Changed, apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
@@ -71,14 +71,14 @@ async function chooseRoute(context: RequestContext, request: RequestRow, thread?
   const { to, isThreadInherited } = request;
   const { agent, agentUid, conversation, conversationId, isConversationErased } = thread ?? {};
   const previous = { previousAgent: agent, previousAgentUid: agentUid, previousConversationId: conversationId };
-  const chosen = { route: to, conversation, ...previous, isPreviousAgentGone: isConversationErased };
+  const isResumable = thread?.isAgentResumable;
+  const chosen = { route: to, conversation, ...previous, isPreviousAgentResumable: isResumable, isPreviousAgentGone: isConversationErased };
   if (agent === undefined) return chosen;
   if (!(await exists(context, agent, agentUid))) return { ...chosen, isPreviousAgentGone: true };
   if ("agent" in to || thread?.isAgentAbsent === true) return chosen;
   // The sender of such a child has asked for any holder, so it must not wait for this one.
   if (isThreadInherited === true && (thread?.isAgentPlainClient === true || !(await isAvailable(context, agent))))
     return chosen;
-  const isResumable = thread?.isAgentResumable;
   if (isResumable === true && !(await isOnline(context, agent))) return chosen;
   const hasRole = await holdsRole(context, agent, to.role, agentUid);
   return hasRole ? { ...chosen, route: { agent }, recipientUid: agentUid, isResumable } : chosen;
@@ -101,6 +101,7 @@ function messageOf(
     jsonSchema,
     conversation,
     isFollowUp: previousAgent !== undefined,
+    isForOther: requesterOf(request).id !== dotForm(sender) || request.ancestors !== undefined || undefined,
     traceparent,
     tracestate,
   };

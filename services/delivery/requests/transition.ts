@@ -9,7 +9,7 @@ import { type Principal, parseDotForm } from "../../../shared/core/contract/prin
 import { REQUEST_LIMITS, type RequestReport, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { ERASED } from "../../../shared/requests/contract/erased.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
-import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
+import { type RequestEnd, type RequestRow, requesterOf } from "../../../shared/requests/rows.ts";
 import { erasedName } from "./erased-name.ts";
 import type { Reply } from "./replies.ts";
 import { resultOf } from "./report.ts";
@@ -249,6 +249,7 @@ function tombstoneOf(row: RequestRow, now: number): Change {
   return {
     ...Object.fromEntries(removed.map((field) => [field, undefined])),
     thread: row.thread && erasedName(row.sender, row.thread),
+    requester: { id: requesterOf(row).id },
     // Any other state would make a reader take the missing text for the result.
     end: { state: "cancelled", at: row.end?.at ?? now, reason: ERASED },
     erasedAt: now,

@@ -8,7 +8,7 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
-import { type RequestRow, inheritedThread } from "../../../shared/requests/rows.ts";
+import { type RequestRow, inheritedThread, requesterOf } from "../../../shared/requests/rows.ts";
 import { apply, refuseChild } from "./apply.ts";
 import { type RequestContext, readRequest, readRequestByRef } from "./context.ts";
 import { hasChild } from "./transition.ts";
@@ -36,6 +36,7 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     ...child,
     ancestors,
     caller: parent.caller,
+    requester: requesterOf(parent),
     ...(parent.expiresAt < child.expiresAt && { expiresAt: parent.expiresAt, ownExpiresAt: child.expiresAt }),
     ...(child.traceparent === undefined && { traceparent: parent.traceparent, tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),

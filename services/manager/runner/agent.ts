@@ -20,7 +20,6 @@ import { AgentFile } from "./files.ts";
 import { finishTurnsControl, standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
-import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import { drainControl } from "./inbox/drain.ts";
 import { createExchanges } from "./peers/exchanges.ts";
 import { admit, assertAccepted, readInbox, restoreUnread } from "./inbox/intake.ts";
@@ -36,7 +35,7 @@ import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./inbox/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { type Store, openStore } from "./store.ts";
-import { maxConcurrentTurns, threadOf } from "./inbox/threads.ts";
+import { heldRoleRequests, maxConcurrentTurns, threadOf } from "./inbox/threads.ts";
 import type { TurnContext } from "./turns/context.ts";
 import type { Turn } from "./turns/turn.ts";
 import { createWorkflowTurns } from "./work/open-workflow-turns.ts";
@@ -45,8 +44,6 @@ import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
-/** A role's holders have 256 together. A model agent works on more, because it acknowledges a request when it starts. */
-const MAX_HELD_ROLE_REQUESTS = 64;
 
 /** `child` is the agent's program, unless that runs in a terminal or on its own. */
 export async function driveAgent(
@@ -68,7 +65,7 @@ export async function driveAgent(
   const store = openStore(dir, isModelAgent(runner) ? runner : undefined);
   if (launch.fresh === true) store.state.reservedFor = undefined;
   let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
-  const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.work.request?.id));
+  const permissions = createPermissions(runner, store, (thread) => turnOf(thread));
   // A model agent has no program that would connect.
   const tools = isModelAgent(runner) ? undefined : await openToolSocket(runner);
   stopping.throwIfAborted();
@@ -118,11 +115,18 @@ export async function driveAgent(
   driver.watchRequests?.((request) => hasRequestEnded(session, request));
   const scheduler = new Scheduler(context, driver);
   const { running } = scheduler;
-  turnOf = (thread) => running.all().find((turn) => turn.thread === thread);
-  decideCallsWith((call, held) => {
-    // A call does not say which conversation makes it.
-    const [turn, other] = running.all();
-    return permissions.request(call, other === undefined ? turn?.thread : undefined, { held });
+  turnOf = (thread) => running.inConversation(thread);
+  decideCallsWith(async (call, thread, held) => {
+    const turn = running.ofToolCall(thread);
+    if (turn === undefined && thread === undefined && !running.isEmpty) {
+      runner.transcript.add(
+        "permission",
+        "Denied a call, because its program does not say which conversation makes it",
+      );
+      return { allow: false };
+    }
+    const decision = await permissions.request(call, turn?.thread ?? thread, { held });
+    return { ...decision, requester: turn?.work.requester };
   });
   tools?.start((thread) => ({
     ...context,
@@ -180,7 +184,7 @@ async function openModelDriver(
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */
 async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
   const options = managedAgent(join(runner.dir, AgentFile.Access));
-  const limits = { roleHeld: Math.min(maxConcurrentTurns(runner), MAX_HELD_ROLE_REQUESTS) };
+  const limits = { roleHeld: heldRoleRequests(runner) };
   const session = await connect({ ...options, limits, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
   // It is still open after a failed start, or a stop that has hung.

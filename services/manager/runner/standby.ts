@@ -2,6 +2,7 @@
 import { retry } from "../../../shared/core/async/retry.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
+import { isModelAgent } from "./context.ts";
 import type { Commands } from "./control/protocol.ts";
 import { findDescendants } from "./descendants.ts";
 import type { Driver } from "./drivers/driver.ts";
@@ -32,11 +33,13 @@ export function standbyControl(context: TurnContext, scheduler: Scheduler, drive
 }
 
 /** A turn that waits for a person could take days, so it is repeated after the restart, and asks again. */
-export function finishTurnsControl({ status, stopping }: TurnContext, scheduler: Scheduler): Commands["finishTurns"] {
+export function finishTurnsControl(context: TurnContext, scheduler: Scheduler): Commands["finishTurns"] {
+  const { status, stopping } = context;
   const canStop = (): boolean => {
     const { state, permissions } = status.get();
     const waitingTurns = state === "waiting" ? Math.max(1, permissions.length) : 0;
-    return !scheduler.running.isBusy || scheduler.running.all().length <= waitingTurns;
+    // A model agent also continues a turn that waits for a peer.
+    return (isModelAgent(context) && !scheduler.running.isBusy) || scheduler.running.all().length <= waitingTurns;
   };
   return async ({ withinMs }) => {
     scheduler.expectStop(withinMs + STOP_WITHIN_MS);

@@ -23,7 +23,7 @@ export type Request = {
 
 export type TrackedRequest = Pick<
   RequestPart,
-  "ownExpiresAt" | "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
+  "ownExpiresAt" | "schema" | "jsonSchema" | "isFollowUp" | "isForOther" | "traceparent" | "tracestate"
 > & {
   /** A stored request can lack it. */
   readonly expiresAt?: number;

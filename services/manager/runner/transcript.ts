@@ -21,13 +21,16 @@ type AddEntry = (
   fields?: Pick<TranscriptEntry, "tokens" | "approval">,
 ) => void;
 
+/** Whom an entry is for. */
+export type EntrySubject = Pick<TranscriptEntry, "request" | "requester"> & { readonly tags: readonly string[] };
+
 export type Transcript = Redactor & {
   /** The entry is written on the next turn of the event loop. */
   readonly add: AddEntry;
   /** Returns a transcript whose entries get the tags of that conversation's latest turn. Undefined is the main one. */
   readonly ofThread: (thread: string | undefined) => Transcript;
   /** Call when a turn starts. Until the returned function is called, entries that name no conversation get its tags too. */
-  readonly beginTurn: (thread: string | undefined, tags: () => readonly string[]) => () => void;
+  readonly beginTurn: (thread: string | undefined, subject: () => EntrySubject) => () => void;
   readonly flush: () => void;
   /** Also hides a secret that was obtained later, such as a renewed token. Only the latest ones are remembered. */
   readonly addSecret: (secret: string) => void;
@@ -66,26 +69,40 @@ export function openTranscript(dir: string, secrets: readonly string[], ended?: 
   const flush = (): void => {
     for (const entry of pending.splice(0)) write({ ...entry, text: clean(entry.text) });
   };
-  const latestTurns = new LRUCache<string, () => readonly string[]>(upToEntries(MAX_TAGGED_THREADS));
-  const runningTurns = new Set<() => readonly string[]>();
+  const latestTurns = new LRUCache<string, () => EntrySubject>(upToEntries(MAX_TAGGED_THREADS));
+  const runningTurns = new Set<() => EntrySubject>();
   const addWith =
-    (currentTags: () => readonly string[], thread?: string): AddEntry =>
+    (currentSubjects: () => readonly EntrySubject[], thread?: string): AddEntry =>
     (kind, text, fields) => {
       if (text.trim() === "") return;
-      const tags = [...new Set(currentTags())];
-      const entry = { seq: (seq += 1), at: Date.now(), kind, text, ...fields, ...(tags.length > 0 && { tags }) };
+      const subjects = currentSubjects();
+      const tags = [...new Set(subjects.flatMap((subject) => subject.tags))];
+      const { request, requester } = (subjects.length === 1 && subjects[0]) || {};
+      const entry = {
+        seq: (seq += 1),
+        at: Date.now(),
+        kind,
+        text,
+        ...fields,
+        request,
+        requester,
+        ...(tags.length > 0 && { tags }),
+      };
       if (pending.push(thread === undefined ? entry : { ...entry, thread }) === 1) setImmediate(flush);
     };
   const transcript: Transcript = {
-    add: addWith(() => [...runningTurns].flatMap((tags) => tags())),
-    ofThread: (thread = "") => ({ ...transcript, add: addWith(() => latestTurns.get(thread)?.() ?? [], thread) }),
-    beginTurn: (thread = "", tags) => {
-      latestTurns.set(thread, tags);
-      runningTurns.add(tags);
+    add: addWith(() => Array.from(runningTurns, (subject) => subject())),
+    ofThread: (thread = "") => ({
+      ...transcript,
+      add: addWith(() => [latestTurns.get(thread)?.() ?? []].flat(), thread),
+    }),
+    beginTurn: (thread = "", subject) => {
+      latestTurns.set(thread, subject);
+      runningTurns.add(subject);
       return () => {
-        runningTurns.delete(tags);
+        runningTurns.delete(subject);
         // The function would keep the turn's messages in memory.
-        const final = tags();
+        const final = subject();
         latestTurns.set(thread, () => final);
       };
     },

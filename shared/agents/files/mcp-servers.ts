@@ -1,7 +1,7 @@
 /** A persona's `mcpServers`, in the form that Claude Code and most other MCP clients use. */
 import { z } from "zod";
 import { isObject } from "../../core/contract/json.ts";
-import { A2aFields } from "./a2a-fields.ts";
+import { A2aFields, httpUrl } from "./a2a-fields.ts";
 
 const MAX_SERVERS = 32;
 const REFERENCE = /\$\{([A-Za-z_]\w*)(?::-([^}]*))?\}/g;
@@ -28,7 +28,6 @@ const ProgramServer = z.object({
 });
 export type ProgramServer = z.infer<typeof ProgramServer>;
 
-/** Only a model agent can use such a server. */
 const HttpServer = z.object({
   url: A2aFields.shape.url.unwrap(),
   headers: A2aFields.shape.headers,
@@ -62,17 +61,26 @@ export const McpServers = z.record(z.string(), McpServer).superRefine((servers, 
  * Accepts a map, or the list of a Claude Code subagent. Leaves out, with a warning, the servers that the agent cannot use.
  * Returns undefined if none remains.
  */
-export function usableServers(given: unknown, takesUrls: boolean, warn: (problem: string) => void): object | undefined {
+export function usableServers(
+  given: unknown,
+  isModelAgent: boolean,
+  warn: (problem: string) => void,
+): object | undefined {
   const entries = [given]
     .flat()
     .flatMap((item): [string, unknown][] => (isObject(item) ? Object.entries(item) : [[String(item), null]]));
   const kept = entries.flatMap(([name, server]) => {
-    const isHttp = takesUrls && isObject(server) && server["command"] === undefined && server["url"] !== undefined;
+    const url = isObject(server) && server["command"] === undefined ? server["url"] : undefined;
+    // A Claude Code subagent can have other kinds of server. For a model agent, they are an error.
+    const isHttp = url !== undefined && (isModelAgent || (typeof url === "string" && httpUrl(url) !== undefined));
+    if (isHttp && isObject(server) && server["type"] === "sse") {
+      warn(`${name} has no effect, because type: sse is MCP's earlier transport; give its address for Streamable HTTP`);
+      return [];
+    }
     if (!isObject(server) || (server["command"] === undefined && !isHttp)) {
       // Text in place of a name may be an address with a secret.
       const which = /^[\w-]{1,64}$/.test(name) ? name : "an entry";
-      const lack = takesUrls ? " or a url" : "; add other servers in the agent program's own settings";
-      warn(`${which} has no effect without a command${lack}`);
+      warn(`${which} has no effect without a command or a url that starts with http`);
       return [];
     }
     const fields = isHttp ? HTTP_FIELDS : PROGRAM_FIELDS;

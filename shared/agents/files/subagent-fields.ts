@@ -41,7 +41,7 @@ export function toPersonaName(text: string): string | undefined {
 export function convertSubagentFields(
   given: Readonly<Record<string, unknown>>,
   warn: Warn,
-  takesUrls = false,
+  isModelAgent = false,
 ): Record<string, unknown> {
   const fields = { ...given };
   const { description, model } = given;
@@ -62,7 +62,7 @@ export function convertSubagentFields(
     else fields[field] = [...new Set(tools.flatMap(withSingleRules))];
   }
   if (given["mcpServers"] !== undefined)
-    fields["mcpServers"] = usableServers(given["mcpServers"], takesUrls, (problem) => warn("mcpServers", problem));
+    fields["mcpServers"] = usableServers(given["mcpServers"], isModelAgent, (problem) => warn("mcpServers", problem));
   if (given["tools"] === "") warn("tools", "an empty text allows no tools; remove the field to allow all");
   return fields;
 }

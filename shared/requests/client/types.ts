@@ -71,7 +71,7 @@ export type Requests = {
 
 /** A request for a handler. Your own tests can create one. */
 export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
-  Omit<RequestWork, "end"> & {
+  Omit<RequestWork, "end" | "requester"> & {
     /** It stays the same if the request is delivered again after a crash. */
     readonly id: string;
     /** The sender's name for the thread. Two senders can choose the same. */
@@ -95,7 +95,7 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
   };
 
 /** What the callback of `session.onRequest` gets. */
-export type ActiveRequest = IncomingRequest & {
+export type ActiveRequest = IncomingRequest & Pick<RequestWork, "requester"> & {
   /**
    * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
    * `concurrency`, so agents that ask each other cannot block each other.

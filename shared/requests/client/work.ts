@@ -6,11 +6,14 @@ import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../messaging/contract/parts.ts";
 import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
+import type { Requester } from "../contract/requester.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
 
 /** The result of `session.requests.begin`. */
 export type RequestWork = {
+  /** Whom the request is for: the sender of its tree's first request. For a plain message, it is the sender. */
+  readonly requester: Requester;
   /** Aborted when nobody needs your answer any more. Check it before you start, because that can already be so. */
   readonly signal: AbortSignal;
   /** Shows the sender more of the answer. It never waits, and the text is not stored. Even `""` tells `cotal doctor` that you make progress. */
@@ -31,6 +34,9 @@ export type ReceivedMessage = {
   readonly expiresAt?: number | undefined;
   /** The same for the later deadline that a child gets if its parent is answered first. */
   readonly ownExpiresAt?: number | undefined;
+  /** The same for whether it is made for someone else. The work then waits until the delivery service has said for whom. */
+  readonly isForOther?: boolean | undefined;
+  readonly contextId?: string | undefined;
   readonly deliveries?: number;
   /** Set it if you store your progress in the space, so that another holder of your role can continue the work. */
   readonly isResumable?: boolean;
@@ -59,6 +65,7 @@ export function termsOf({
 /**
  * Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker.
  * A child that is past its parent's deadline may have been handed over, so it waits for the service instead.
+ * So does a request that is made for someone else, because only the service can be believed about its requester.
  */
 export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
   const { id: messageId, from, parts = [], deliveries, isResumable } = message;
@@ -66,7 +73,9 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   const { expiresAt = terms?.expiresAt ?? Infinity, ownExpiresAt = terms?.ownExpiresAt ?? expiresAt } = message;
   const isFirstDelivery = deliveries === 1;
   const unneeded = new AbortController();
-  const untracked: OwnWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
+  const { isForOther = terms?.isForOther === true, contextId } = message;
+  let requester: Requester = { id: from.id, ...(contextId !== undefined && { thread: contextId }) };
+  const untracked: OwnWork = { requester, signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
   const id = requestIdOf(messageId);
   if (id === undefined) return untracked;
 
@@ -82,10 +91,12 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
         ? { hasPresence: link.isPresent(), ...(isResumable === true && { isResumable }) }
         : { idleMs: Math.round(performance.now() - activeAt) };
     try {
-      const { state, isLeftToOthers } = await link.command(
+      const report = await link.command(
         { op, sender: from.id, messageId, ...own, ...hints },
         patience,
       );
+      const { state, isLeftToOthers } = report;
+      requester = report.requester ?? requester;
       op = "check";
       if (!isOpenState(state)) endAs(state);
       if (isLeftToOthers === true)
@@ -99,7 +110,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
       return isDenied || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
-  const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;
+  const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || (!isForOther && Date.now() < expiresAt);
   const state = await retry<string>({ until: isDecided, delay: POLL_MS, signal: link.closing }, (retries) =>
     readState(isFirstDelivery && retries === 0 ? { isFirstDelivery } : undefined),
   );
@@ -122,6 +133,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   };
   void watch();
   return {
+    requester,
     signal: unneeded.signal,
     write: (text) => {
       activeAt = performance.now();

@@ -34,6 +34,8 @@ export const RequestEntry = z.object({
   state: RequestState,
   /** As `owner.actor`, like `agent`. */
   sender: z.string(),
+  /** Whom it is for, as `owner.actor`. */
+  requester: unlisted(z.string()),
   to: RequestTarget,
   agent: z.string().optional(),
   /** Unset if the request has no thread, or has been erased. */

@@ -13,6 +13,7 @@ import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./answer-schema.ts";
 import { RequestHealth } from "./health.ts";
+import { Requester } from "./requester.ts";
 import { ReportedUsage, RequestUsage } from "./usage.ts";
 
 const DAY_MS = 86_400_000;
@@ -157,6 +158,8 @@ export const RequestReport = z.object({
   isHandedBack: unlisted(z.boolean()),
   /** For a recipient: the request is resumable, and another holder has it or will get it. */
   isLeftToOthers: unlisted(z.boolean()),
+  /** For a recipient. */
+  requester: unlisted(Requester),
   /** For the sender of an open request: the delivery service's address. Only updates from there may be believed. */
   reporter: unlisted(z.string()),
 });
@@ -181,6 +184,8 @@ export const RequestPart = z.object({
   conversation: z.string().max(REQUEST_LIMITS.nameLength),
   /** Set if an earlier request of the thread has been answered. */
   isFollowUp: z.boolean().optional(),
+  /** Set if it is made for another request or for a run. Any sender can write this part, so only `begin` says for whom. */
+  isForOther: z.boolean().optional(),
   traceparent: Traceparent.optional(),
   tracestate: Tracestate.optional(),
 });

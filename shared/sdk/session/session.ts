@@ -60,7 +60,7 @@ import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
 import { rememberConnection } from "./connection-of.ts";
-import { rememberLeaveRole } from "./leave-role.ts";
+import { rememberRoleControls } from "./role-controls.ts";
 import { linkToRunner } from "./runner-link.ts";
 import { CLUSTER_PUBLISH_TIMEOUT_MS, type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 import { isOptionalDenial } from "../../messaging/client/optional-denials.ts";
@@ -418,7 +418,7 @@ function buildSession(deps: SessionDeps): {
     channels.up();
     for (const watch of watches) watch.up();
   };
-  rememberLeaveRole(session, consumers.leaveRole);
+  rememberRoleControls(session, consumers);
   if (options.runnerSocket !== undefined) {
     const isBusy = (): boolean => readers.isHandling() || consumers.held() > 0;
     linkToRunner(options.runnerSocket, { consumers, isBusy, closed });

@@ -6,7 +6,7 @@ import { type Part, textOfParts } from "../../../../shared/messaging/contract/pa
 import { REQUEST_ADMIN_LIMITS, type RequestEntry } from "../../../../shared/requests/contract/admin.ts";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { isControlPart } from "../../../../shared/requests/contract/status.ts";
-import type { RequestRow } from "../../../../shared/requests/rows.ts";
+import { type RequestRow, requesterOf } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { findMessage, positionOf, storedIdOf } from "../position.ts";
 import { readReply } from "../replies.ts";
@@ -22,6 +22,7 @@ export async function entryOf(context: RequestContext, request: RequestRow): Pro
     id,
     state: stateOf(request),
     sender: dotForm(request.sender),
+    requester: requesterOf(request).id,
     to,
     agent,
     thread: erasedAt === undefined ? request.thread : undefined,

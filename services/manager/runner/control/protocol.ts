@@ -3,6 +3,7 @@
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import type { ModelApi } from "../../../../shared/agents/programs/model-api.ts";
 import type { AgentActivity, SteerAnswer } from "../../../../shared/agents/contract/activity.ts";
 import type { Persona, PresetName } from "../../../../shared/agents/files/persona.ts";
@@ -128,6 +129,7 @@ export type PermissionRequest = {
   readonly details?: { readonly command: string; readonly once?: boolean } | undefined;
   /** The id of the request that the agent works on, if any. */
   readonly forRequest?: string | undefined;
+  readonly requester?: Requester | undefined;
   readonly expiresAt: number;
 };
 
@@ -238,6 +240,9 @@ export type TranscriptEntry = {
   readonly tokens?: number | undefined;
   /** Whom the entry is for. See `../erase/selection.ts`. */
   readonly tags?: readonly string[] | undefined;
+  /** The request that it is for, and that request's requester as `owner.actor`. */
+  readonly request?: string | undefined;
+  readonly requester?: string | undefined;
   /** The conversation that the entry is from. The main one is "". */
   readonly thread?: string | undefined;
   /** The permission request that the entry announces. */

@@ -1,4 +1,5 @@
 /** What the turn scheduler needs from an ACP, A2A, terminal or model agent. */
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
 import type { Usage } from "../../../../shared/requests/contract/usage.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
@@ -102,6 +103,7 @@ export type PlainMessage = {
   /** The same in each attempt. */
   readonly key: string;
   readonly from: string;
+  readonly requester: Requester;
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
   readonly text: string;
@@ -149,6 +151,8 @@ export type Driver = {
   readonly watchRequests?: (hasEnded: (request: ReceivedMessage) => Promise<boolean>) => void;
   /** Returns a thread's own conversation. Absent if the program can have only one. */
   readonly forThread?: (thread: string) => HeldConversation;
+  /** Set if a tool call does not show which conversation makes it. Only one can then have a turn. */
+  readonly sharesServers?: boolean;
   /** Closes a thread's conversation, unless a turn is using it. Absent if none is kept open between turns. */
   readonly closeThread?: (thread: string) => void;
   /** A running total of this conversation's cost. Absent if the agent has no other conversation. */

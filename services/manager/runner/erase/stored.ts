@@ -38,7 +38,12 @@ export function eraseEntries<E extends Entry>(entries: readonly E[], selection: 
     files: 0,
     approvals: [...matching].flatMap(({ approval }) => approval ?? []),
   };
-  return { work, rewritten: entries.map((entry) => (matching.has(entry) ? { ...entry, text: ERASED_TEXT } : entry)) };
+  return {
+    work,
+    rewritten: entries.map((entry) =>
+      matching.has(entry) ? { ...entry, text: ERASED_TEXT, requester: undefined } : entry,
+    ),
+  };
 }
 
 /** Erases the transcript's entries, received files, and the results of workflow turns. */

@@ -7,7 +7,7 @@
  */
 import { retry } from "../../../../shared/core/async/retry.ts";
 import { handBack } from "../../../../shared/requests/client/hand-back.ts";
-import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
+import { leaveRole } from "../../../../shared/sdk/session/role-controls.ts";
 import type { Commands } from "../control/protocol.ts";
 import type { Scheduler } from "../turns/scheduler.ts";
 import type { Input } from "../store.ts";

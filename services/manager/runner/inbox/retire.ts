@@ -6,7 +6,7 @@ import { connect } from "../../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { isConcrete } from "../../../../shared/core/contract/channels.ts";
 import { handBack } from "../../../../shared/requests/client/hand-back.ts";
-import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
+import { leaveRole } from "../../../../shared/sdk/session/role-controls.ts";
 import { AgentFile } from "../files.ts";
 import { readInbox } from "./intake.ts";
 import { keyOf } from "./message-key.ts";

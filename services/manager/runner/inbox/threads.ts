@@ -32,6 +32,7 @@ const MAX_THREADS_OF_RUN = 512;
 /** A server is built for several requests at once. */
 const A2A_TURNS = 16;
 const MODEL_TURNS = 512;
+const MAX_HELD_ROLE_REQUESTS = 64;
 
 /** OpenCode starts one tool server for all its conversations, so a tool call does not show which one makes it. */
 export const sharesToolServer = ({ preset }: AgentCommand): boolean => preset === "opencode";
@@ -40,6 +41,10 @@ export function maxConcurrentTurns({ launch: { persona }, command }: RunnerInput
   if (!hasThreads(persona) || sharesToolServer(command)) return 1;
   return persona.maxConcurrentTurns ?? (command.model ? MODEL_TURNS : command.a2a ? A2A_TURNS : 1);
 }
+
+/** A role's holders can have 256 together. A model agent works on more, because it acknowledges a request when it starts. */
+export const heldRoleRequests = (input: RunnerInput, waitingTurns = 0): number =>
+  Math.min(maxConcurrentTurns(input) + waitingTurns, MAX_HELD_ROLE_REQUESTS);
 
 /** Whether the agent has one conversation for its run, and others only for the callers of its role. */
 export const hasRunConversation = ({ belongsToRun, persona }: Launch): boolean =>

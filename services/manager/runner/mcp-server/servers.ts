@@ -11,7 +11,10 @@ import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { quoteLargeIntegers } from "../../../../shared/core/contract/large-numbers.ts";
 import type { Decision } from "../drivers/driver.ts";
 import { asMcpCall } from "../permissions/tool-call.ts";
-import type { CallVerdict, ServerQuestion } from "./protocol.ts";
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
+import { withRequester } from "./call-meta.ts";
+import { holdCalls } from "./hold-calls.ts";
+import type { CallVerdict, ServerProgram, ServerQuestion } from "./protocol.ts";
 import type { RunnerContext } from "../context.ts";
 import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "../control/protocol.ts";
@@ -45,10 +48,19 @@ export function serverSecrets({ launch, command }: Pick<RunnerContext, "launch" 
   });
 }
 
-/** Decides on a call that is on its way to a server. */
-export type PermitCall = (call: ToolCallUpdate, withdrawal: AbortSignal) => Promise<Decision>;
+/** Decides on a call that is on its way to a server, and says whom it is for. `thread` is what the program's server was told. */
+export type PermitCall = (
+  call: ToolCallUpdate,
+  thread: string | undefined,
+  withdrawal: AbortSignal,
+) => Promise<Decision & { readonly requester?: Requester | undefined }>;
 
-const Question = z.object({ server: z.string(), call: z.string().optional() }) satisfies z.ZodType<ServerQuestion>;
+const Question = z.object({
+  server: z.string(),
+  thread: z.string().optional(),
+  call: z.string().optional(),
+  isRelay: z.boolean().optional(),
+}) satisfies z.ZodType<ServerQuestion>;
 const ToolCall = z.object({ params: z.object({ name: z.string(), arguments: z.unknown().optional() }) });
 
 /** Call in the runner before it starts the program. Tool calls wait for `permitting`. */
@@ -56,30 +68,45 @@ export async function serveServers(context: RunnerContext, permitting: Promise<P
   const { dir, launch, command } = context;
   const { servers = [] } = command;
   if (servers.length === 0) return;
-  const answer = async (line: string, closed: AbortSignal): Promise<unknown> => {
-    const { server, call } = Question.parse(parseJson(line));
-    if (call === undefined) return servers.find(({ name }) => name === server)?.settings;
-    return decide(await permitting, server, call, closed);
-  };
   const serve = async (socket: Socket): Promise<void> => {
     const closed = new AbortController();
     socket.on("close", () => closed.abort());
-    for await (const line of splitLines(socket))
-      answer(line, closed.signal).then(
-        (reply) => socket.end(JSON.stringify(reply) ?? ""),
-        () => socket.destroy(),
-      );
+    const lines = splitLines(socket);
+    const question = Question.parse(parseJson((await lines.next()).value ?? ""));
+    const settings = servers.find(({ name }) => name === question.server)?.settings;
+    const decideCall = async (call: string, withdrawal: AbortSignal): Promise<CallVerdict> =>
+      decide(await permitting, question, call, withdrawal);
+    if (question.isRelay === true && settings !== undefined && "url" in settings) {
+      const toProgram = (line: string): void => void socket.write(`${line}\n`);
+      const relay = await (await import("./http-relay.ts")).openHttpRelay(settings, toProgram);
+      return holdCalls(lines, { decide: decideCall, toServer: relay.send, toProgram }).finally(relay.close);
+    }
+    // Reading on shows when the question is withdrawn.
+    lines.next().catch(() => undefined);
+    const program: ServerProgram | undefined = settings && "url" in settings ? {} : settings;
+    socket.end(
+      JSON.stringify(question.call === undefined ? program : await decideCall(question.call, closed.signal)) ?? "",
+    );
   };
   await listen(agentSocketPath(dir, launch, "env"), launch.user, (socket) => {
     serve(socket).catch(() => socket.destroy());
   });
 }
 
-async function decide(permit: PermitCall, server: string, text: string, closed: AbortSignal): Promise<CallVerdict> {
+async function decide(
+  permit: PermitCall,
+  { server, thread }: ServerQuestion,
+  text: string,
+  closed: AbortSignal,
+): Promise<CallVerdict> {
   closed.throwIfAborted();
   // The approver must see the digits that the server will get.
   const { name: tool, arguments: rawInput } = ToolCall.parse(parseJson(quoteLargeIntegers(text))).params;
-  const { allow, note } = await permit(asMcpCall({ toolCallId: "", rawInput }, { server, tool }), closed);
-  if (allow === true) return { allow };
+  const { allow, note, requester } = await permit(
+    asMcpCall({ toolCallId: "", rawInput }, { server, tool }),
+    thread,
+    closed,
+  );
+  if (allow === true) return { allow, call: withRequester(text, requester) };
   return { allow: false, refusal: `The call was denied${note === undefined ? "." : `: ${note.text}`}` };
 }

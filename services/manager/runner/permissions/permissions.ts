@@ -2,6 +2,8 @@
  * Applies the persona's `permissionRules` and `permissions` to tool calls. Open requests appear in the runner's status.
  * The manager turns each into an approval for the agent's owner, and passes the answer to `decide`.
  */
+import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import type { ToolUse, Work } from "../work/work.ts";
 import { randomUUID, scryptSync } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { type McpTool, isSameTool } from "../../../../shared/agents/files/rules/mcp-tools.ts";
@@ -14,7 +16,7 @@ import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "../store.ts";
 import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
-import { type CallFacts, readToolCall, withOpenCodeTool } from "./tool-call.ts";
+import { type CallFacts, mcpToolOf, readToolCall, withOpenCodeTool } from "./tool-call.ts";
 import { readsAttachedFiles } from "../prompts/attached-files.ts";
 
 const MAX_OPEN = 16;
@@ -30,8 +32,6 @@ type RequestOptions = {
   readonly held?: AbortSignal;
   /** Set for a command that its service declares as `read`. Only a rule makes it wait for an approval. */
   readonly onlyReads?: boolean | undefined;
-  /** Wraps the wait for a person. */
-  readonly whileAsking?: (decision: Promise<Decision>) => Promise<Decision>;
 };
 
 export type Permissions = {
@@ -59,18 +59,25 @@ type OpenRequest = Question & {
 
 const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown)) <= MAX_CALL_BYTES;
 
-/** Returns the id of the request that a conversation's turn is for. */
-type RequestOf = (thread: string | undefined) => string | undefined;
+/** See `Turn`. */
+type AskingTurn = {
+  readonly work: Pick<Work, "request" | "requester">;
+  readonly tools: ToolUse;
+  readonly wait: <T>(promise: Promise<T>) => Promise<T>;
+};
+type TurnOf = (thread: string | undefined) => AskingTurn | undefined;
 
-export function createPermissions(context: RunnerContext, store: Store, requestOf?: RequestOf): Permissions {
+export function createPermissions(context: RunnerContext, store: Store, turnOf?: TurnOf): Permissions {
   const { launch, status, transcript, timings } = context;
   const { permissions: policy, permissionRules: rules = [] } = launch.persona;
   const approvalMs = isModelAgent(context) ? timings.modelApprovalMs : timings.approvalMs;
   const cwd = realPath("/", launch.cwd) ?? launch.cwd;
   /** Calls that a person has approved for the program, and that have yet to reach their MCP server. */
   const approvedCalls: { readonly mcp: McpTool; readonly thread: string | undefined }[] = [];
-  const takeApproval = (mcp: McpTool | undefined): boolean => {
-    const index = approvedCalls.findIndex((approved) => mcp !== undefined && isSameTool(approved.mcp, mcp));
+  const takeApproval = (mcp: McpTool | undefined, thread: string | undefined): boolean => {
+    const index = approvedCalls.findIndex(
+      (approved) => mcp !== undefined && approved.thread === thread && isSameTool(approved.mcp, mcp),
+    );
     return index !== -1 && approvedCalls.splice(index, 1).length > 0;
   };
   const open = new Map<string, OpenRequest>();
@@ -80,8 +87,15 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
   };
   const ask = (question: Question, withdrawal?: AbortSignal): Promise<Decision> =>
     new Promise((resolve) => {
-      const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + approvalMs];
-      const request = { id: randomUUID(), ...question.shown, ...(forRequest && { forRequest }), expiresAt };
+      const work = turnOf?.(question.thread)?.work;
+      const [forRequest, expiresAt] = [requestIdOf(work?.request?.id), Date.now() + approvalMs];
+      const request = {
+        id: randomUUID(),
+        ...question.shown,
+        ...(forRequest && { forRequest }),
+        requester: work?.requester,
+        expiresAt,
+      };
       const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), approvalMs);
       const settle: OpenRequest["settle"] = (decision, how) => {
         clearTimeout(timer);
@@ -97,51 +111,62 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       transcript.ofThread(question.thread).add("permission", text, { approval });
       publish();
     });
-  return {
-    request: async (given, thread, options) => {
-      const isOpenCodes = context.command.preset === "opencode" && options?.held === undefined;
-      const call = isOpenCodes ? withOpenCodeTool(given, Object.keys(launch.persona.mcpServers ?? {})) : given;
-      const name = transcript.clean(titleOf(call), MAX_TITLE_LENGTH) || "a tool call";
-      const decided = (allow: boolean, how: string): Decision => {
-        transcript.ofThread(thread).add("permission", `${how}: ${name}`);
-        return { allow };
-      };
-      const facts = readToolCall(call, context.command.preset, cwd);
-      const byRules = applyRules(rules, facts, cwd);
-      const isDenied = byRules === "deny" || (byRules === undefined && policy === "deny");
-      const ruled = options?.needsPerson === true && !isDenied ? "ask" : byRules;
-      if (ruled === "deny") return decided(false, "Denied by a rule");
-      if (ruled === "allow") return decided(true, "Allowed by a rule");
-      if (ruled === undefined && readsAttachedFiles(context, facts, thread))
-        return decided(true, "Allowed for an attached file");
-      // The log has the call itself, and would otherwise have a second entry for every file.
-      if (ruled === undefined && (await readsProject(context, call, facts, cwd))) return { allow: true };
-      if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
-      if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
-      if (ruled === undefined && options?.onlyReads === true) return decided(true, "Allowed, because it only reads");
-      const preapproval = ruled === undefined ? findPreapproval(context, facts, cwd) : undefined;
-      if (preapproval === "check") return decided(true, "Allowed as one of the project's checks");
-      if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
-      const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
-      if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
-      if (options?.held !== undefined && takeApproval(facts.mcp)) return { allow: true };
-      if (options?.held?.aborted === true) return { allow: undefined };
-      if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
+  const decideCall: Permissions["request"] = async (given, thread, options) => {
+    const isOpenCodes = context.command.preset === "opencode" && options?.held === undefined;
+    const call = isOpenCodes ? withOpenCodeTool(given, Object.keys(launch.persona.mcpServers ?? {})) : given;
+    const name = transcript.clean(titleOf(call), MAX_TITLE_LENGTH) || "a tool call";
+    const decided = (allow: boolean, how: string): Decision => {
+      transcript.ofThread(thread).add("permission", `${how}: ${name}`);
+      return { allow };
+    };
+    const facts = readToolCall(call, context.command.preset, cwd);
+    const byRules = applyRules(rules, facts, cwd);
+    const isDenied = byRules === "deny" || (byRules === undefined && policy === "deny");
+    const ruled = options?.needsPerson === true && !isDenied ? "ask" : byRules;
+    if (ruled === "deny") return decided(false, "Denied by a rule");
+    if (ruled === "allow") return decided(true, "Allowed by a rule");
+    if (ruled === undefined && readsAttachedFiles(context, facts, thread))
+      return decided(true, "Allowed for an attached file");
+    // The log has the call itself, and would otherwise have a second entry for every file.
+    if (ruled === undefined && (await readsProject(context, call, facts, cwd))) return { allow: true };
+    if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
+    if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
+    if (ruled === undefined && options?.onlyReads === true) return decided(true, "Allowed, because it only reads");
+    const preapproval = ruled === undefined ? findPreapproval(context, facts, cwd) : undefined;
+    if (preapproval === "check") return decided(true, "Allowed as one of the project's checks");
+    if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
+    const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
+    if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
+    if (options?.held !== undefined && takeApproval(facts.mcp, thread)) return { allow: true };
+    if (options?.held?.aborted === true) return { allow: undefined };
+    if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
 
-      const title = headingOf(call, facts, name);
-      const detail = describeToolCall(call, facts, title, transcript);
-      if (detail === undefined || !fits({ title, detail })) {
-        return decided(false, `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes`);
-      }
-      const details =
-        facts.command === undefined
-          ? undefined
-          : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
-      const shown = fits({ title, detail, details }) ? { title, detail, details } : { title, detail };
-      const asking = ask({ name, exact, thread, shown }, options?.held);
-      const decision = await (options?.whileAsking?.(asking) ?? asking);
-      if (decision.allow === true && facts.mcp !== undefined && options?.held === undefined)
-        pushBounded(approvedCalls, { mcp: facts.mcp, thread }, MAX_APPROVED_CALLS);
+    const title = headingOf(call, facts, name);
+    const detail = describeToolCall(call, facts, title, transcript);
+    if (detail === undefined || !fits({ title, detail })) {
+      return decided(false, `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes`);
+    }
+    const details =
+      facts.command === undefined
+        ? undefined
+        : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
+    const shown = fits({ title, detail, details }) ? { title, detail, details } : { title, detail };
+    const asking = ask({ name, exact, thread, shown }, options?.held);
+    const decision = await (turnOf?.(thread)?.wait(asking) ?? asking);
+    if (decision.allow === true && facts.mcp !== undefined && options?.held === undefined)
+      pushBounded(approvedCalls, { mcp: facts.mcp, thread }, MAX_APPROVED_CALLS);
+    return decision;
+  };
+
+  return {
+    request: async (call, thread, options) => {
+      const tools = turnOf?.(thread)?.tools;
+      const decision = await decideCall(call, thread, options);
+      // Its sender may be an outside caller, so it gets no command or argument.
+      const tool = mcpToolOf(call)?.tool;
+      const denial =
+        tool === undefined ? "its tool call was denied" : `its call of the tool ${JSON.stringify(tool)} was denied`;
+      if (tools !== undefined && decision.allow !== undefined) tools.denial = decision.allow ? undefined : denial;
       return decision;
     },
     decide: ({ id, allow, by, always, note = "" }) => {

@@ -73,5 +73,15 @@ export function plainMessageOf({ key, inputs, work }: PromptedTurn): PlainMessag
   const { from = "", schema, jsonSchema, lastAttempt } = work.message;
   const textOf = ({ message }: Input): string => message.text?.toWellFormed() ?? "";
   const parts = inputs.flatMap((input) => input.parts ?? [textPart(textOf(input))]);
-  return { key, from, schema, jsonSchema, lastAttempt, text: inputs.map(textOf).join("\n\n"), parts, ...work.details };
+  return {
+    key,
+    from,
+    requester: work.requester,
+    schema,
+    jsonSchema,
+    lastAttempt,
+    text: inputs.map(textOf).join("\n\n"),
+    parts,
+    ...work.details,
+  };
 }

@@ -190,7 +190,7 @@ function markingRead(host: ToolHost, turn: Turn | undefined, request: SentReques
   return {
     ...request,
     status: () => request.status().then(markRead),
-    result: (options) => request.result(options).then(markRead),
+    result: (options) => (turn?.wait(request.result(options)) ?? request.result(options)).then(markRead),
     cancel: () => request.cancel().then(markRead),
   };
 }

@@ -38,7 +38,8 @@ export function turnInbox(host: ToolHost): BatchInbox {
       const deadline = performance.now() + waitMs;
       while (readable(turn).length === 0 && !signal.aborted && performance.now() < deadline) {
         const waited = new AbortController();
-        await waitAtMost(once(queue, "added", { signal: waited.signal }), deadline - performance.now());
+        const added = waitAtMost(once(queue, "added", { signal: waited.signal }), deadline - performance.now());
+        await (turn?.wait(added) ?? added);
         waited.abort();
       }
       const available = host.turn() === turn ? readable(turn) : [];

@@ -38,7 +38,7 @@ export async function complete(
   if (parents.hasLostConversation(work.key, ownEnd)) return setAside(context, turn, "failed", LOST_CONVERSATION);
   const mayWait = tools.outcome === undefined && ownEnd.stoppedEarly === undefined;
   const waits = mayWait && parents.waitsAfter(work, tools, turn.inputs, textOf(tools, ownEnd));
-  const end = waits ? ownEnd : parents.addKeptText(work.key, tools, ownEnd);
+  const end = waits ? ownEnd : parents.addKeptText(work.key, tools, withDenial(turn, ownEnd));
   if ([...turn.inputs, ...steered].some(isFromPerson)) exchanges.release();
   else if (tools.hasSent) exchanges.count(turn.causes);
   store.state.isFailing = undefined;
@@ -62,6 +62,14 @@ export async function complete(
     status.count("steer");
   }
   conclusion.close();
+}
+
+/** Some programs end their turn at a denial. What they wrote before it, such as "I will reset it", is no answer. */
+function withDenial({ tools, work }: EndedTurn, end: TurnEnd): TurnEnd {
+  const hasAnswered = tools.outcome !== undefined || tools.answer !== undefined || tools.hasAskedPeer;
+  if (tools.denial === undefined || hasAnswered || work.request === undefined) return end;
+  const hasStopped = end.endedSilently === true || end.text === "";
+  return hasStopped ? { ...end, stoppedEarly: tools.denial } : end;
 }
 
 /** Gives up on the inputs, and tells whoever waits for them. */

@@ -1,4 +1,5 @@
 /** Keeps track of which conversations are busy, and of whether another turn can run beside the others. */
+import { holdRoleRequests } from "../../../../shared/sdk/session/role-controls.ts";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { isModelAgent } from "../context.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
@@ -6,7 +7,7 @@ import { withoutReasoning } from "../answers/without-reasoning.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
 import { isPost } from "./queue.ts";
 import type { Input } from "../store.ts";
-import { maxConcurrentTurns, takesRoleRequests } from "../inbox/threads.ts";
+import { heldRoleRequests, maxConcurrentTurns, takesRoleRequests, usesMainConversation } from "../inbox/threads.ts";
 import { sendAutomatic } from "../work/replies.ts";
 import { traitsOf } from "../work/work.ts";
 import type { TurnContext } from "./context.ts";
@@ -17,12 +18,18 @@ import { Turn } from "./turn.ts";
 type Thread = string | undefined;
 type Running = HeldConversation & { readonly turn: Turn };
 
+/** Each keeps a conversation open, for which some programs start a process. Further waiting turns keep their slots. */
+const MAX_WAITING_TURNS = 16;
+
 export class RunningTurns {
   readonly #context: TurnContext;
   readonly #main: Driver;
   readonly #onChange: () => void;
   readonly #turns = new Map<Thread, Running>();
-  readonly #waiting = new Set<Turn>();
+  /** How many turns have given up their slots. */
+  #waiting = 0;
+  /** Whether a turn can run beside another. */
+  #mayOverlap: boolean;
   /** Conversations that work between turns. A prompt would mix the answer of that work with its own. */
   readonly #inBackground = new Map<Thread, Driver>();
   /** Threads that wait to repeat a failed turn. They do not hold up the others. */
@@ -38,6 +45,7 @@ export class RunningTurns {
     this.#context = context;
     this.#main = main;
     this.#onChange = onChange;
+    this.#mayOverlap = hasThreads(context.launch.persona) && main.sharesServers !== true;
     // A model agent has hundreds of turns, and shares its process, so one crash says little about any of them.
     const minFailures = isModelAgent(context) ? 2 : 1;
     this.#suspects = new Set(context.store.state.failures.flatMap(([key, count]) => (count >= minFailures ? key : [])));
@@ -53,7 +61,14 @@ export class RunningTurns {
   }
 
   #busyCount(): number {
-    return this.#turns.size - this.#waiting.size;
+    return this.#turns.size - this.#waiting;
+  }
+
+  #countWaiting(): void {
+    const limit = !this.#mayOverlap ? 0 : isModelAgent(this.#context) ? Infinity : MAX_WAITING_TURNS;
+    const waiting = Math.min(this.all().filter(({ isWaiting }) => isWaiting).length, limit);
+    if (waiting !== this.#waiting) holdRoleRequests(this.#context.session, heldRoleRequests(this.#context, waiting));
+    this.#waiting = waiting;
   }
 
   /** Whether there is work although no turn is running. */
@@ -66,7 +81,7 @@ export class RunningTurns {
   }
 
   hasRoom(): boolean {
-    return this.#busyCount() < maxConcurrentTurns(this.#context);
+    return this.#busyCount() < (this.#mayOverlap ? maxConcurrentTurns(this.#context) : 1);
   }
 
   canTakeRoleRequest(): boolean {
@@ -93,10 +108,17 @@ export class RunningTurns {
     return !this.#context.queue.all().some((input) => input.thread === thread && isSuspect(input));
   }
 
+  inConversation(thread: Thread): Turn | undefined {
+    return this.#turns.get(thread)?.turn;
+  }
+
   /** A tool server that names no thread serves the main conversation, or all of them if only one runs at a time. */
   ofToolCall(thread: Thread): Turn | undefined {
-    if (thread === undefined && maxConcurrentTurns(this.#context) === 1) return this.all()[0];
-    return this.#turns.get(thread)?.turn;
+    if (thread !== undefined || this.#turns.has(undefined)) return this.inConversation(thread);
+    if (this.#turns.size !== 1 || (this.#mayOverlap && maxConcurrentTurns(this.#context) > 1)) return undefined;
+    // Its program has not started the servers of that conversation, so two turns could not be told apart.
+    if (!usesMainConversation(this.#context.launch)) this.#mayOverlap = false;
+    return this.all()[0];
   }
 
   /** A tool call can arrive after its program has ended the cancelled turn. */
@@ -119,11 +141,10 @@ export class RunningTurns {
     const { transcript } = this.#context;
     const context = { ...this.#context, transcript: transcript.ofThread(thread) };
     const turn: Turn = new Turn(context, driver, inputs, () => {
-      if (turn.isWaiting && this.#turns.get(thread)?.turn === turn) this.#waiting.add(turn);
-      else this.#waiting.delete(turn);
+      this.#countWaiting();
       this.#onChange();
     });
-    const endTagging = transcript.beginTurn(thread, () => turn.tags);
+    const endTagging = transcript.beginTurn(thread, () => turn.subject);
     const followUp = (text: string) => void reply(context, turn, (to) => sendAutomatic(context.session, to, text));
     if (inputs.some((input) => input.request || !traitsOf(input).isFromInbox)) this.#followUps.set(driver, followUp);
     driver.onQuestions?.((questions) => turn.ask(questions));
@@ -164,7 +185,7 @@ export class RunningTurns {
     } else this.#cancelled.delete(thread);
     this.#turns.get(thread)?.release();
     this.#turns.delete(thread);
-    this.#waiting.delete(turn);
+    this.#countWaiting();
     if (!isToBeRepeated) return;
     this.#retrying.add(thread);
     setTimeout(() => {

@@ -187,7 +187,8 @@ export class Scheduler {
       this.#timer = setTimeout(() => this.#advance(), Math.min(CLOCK_CHECK_MS, Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(this.#unstartedRoleRequests());
-    const isIdle = delay === undefined && !this.running.hasUnfinishedWork && this.#postponed.isEmpty;
+    const isIdle =
+      delay === undefined && this.running.isEmpty && !this.running.hasUnfinishedWork && this.#postponed.isEmpty;
     // An agent that only holds an exchange shows as paused, so that a person looks at it, but still takes other work.
     if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
     else status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
@@ -202,8 +203,6 @@ export class Scheduler {
       this.#delays.current === undefined &&
       this.running.hasRoom();
     clearTimeout(this.#timer);
-    // A turn may have ended its wait.
-    if (this.#context.status.get().state === "idle") this.#context.status.set({ state: "working" });
     while (mayStart()) {
       const next = this.#nextTurn();
       if (next === undefined) break;

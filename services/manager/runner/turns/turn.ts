@@ -6,6 +6,8 @@
  */
 import { isModelAgent } from "../context.ts";
 import { accessTo } from "./turn-access.ts";
+import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import type { EntrySubject } from "../transcript.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -78,6 +80,12 @@ export class Turn {
   /** Whom the turn is for. See `../erase/selection.ts`. */
   get tags(): string[] {
     return [...this.#workTags, ...this.inputs.flatMap(tagsOfInput)];
+  }
+
+  /** What its entries in the transcript say of it. */
+  get subject(): EntrySubject {
+    const { work, tags } = this;
+    return { tags, request: requestIdOf(work.request?.id), requester: work.requester.id };
   }
 
   /** Whether a message can still change the turn's result. */
@@ -251,7 +259,7 @@ export class Turn {
   }
 
   async wait<T>(promise: Promise<T>): Promise<T> {
-    this.noteProgress();
+    if (isModelAgent(this.#context)) this.noteProgress();
     if ((this.#waits += 1) === 1) this.#onWaitChange();
     try {
       return await promise;

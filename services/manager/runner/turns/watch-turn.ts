@@ -3,6 +3,7 @@
  * checks instead of reading the clock, so that a machine's sleep does not count.
  */
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
+import { isModelAgent } from "../context.ts";
 import type { LongToolCall } from "../control/protocol.ts";
 import type { Activity, Driver, RunningCall } from "../drivers/driver.ts";
 import type { Input } from "../store.ts";
@@ -32,7 +33,7 @@ export function watchTurn(
   const awaitsPerson = (): boolean =>
     turn.thread === undefined ? status.get().state === "waiting" : permissions.isWaiting(turn.thread);
   // That time does not count.
-  const isWaiting = (): boolean => turn.isWaiting || awaitsPerson() || !isPrompting();
+  const isWaiting = (): boolean => (isModelAgent(context) && turn.isWaiting) || awaitsPerson() || !isPrompting();
   const { stallTimeout = DEFAULT_STALL_MS, turnTimeout = DEFAULT_TIMEOUT_MS } = launch.persona;
 
   let remainingMs = turnTimeout;

@@ -1,4 +1,5 @@
 /** A plain message, a post or a reply. Nothing records its result. The other kinds of work build on it. */
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import { isModelAgent } from "../context.ts";
 import { retry } from "../../../../shared/core/async/retry.ts";
 import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -24,6 +25,11 @@ export class MessageWork implements Work {
     this.request = input.request;
     this.context = context;
     this.input = input;
+  }
+
+  get requester(): Requester {
+    const { from = this.input.from, contextId } = this.request ?? {};
+    return { id: from, ...(contextId !== undefined && { thread: contextId }) };
   }
 
   get message(): PromptMessage {

@@ -47,7 +47,7 @@ export function programTurns(
     const { from, run, prompt = "", schema, jsonSchema } = turn;
     if (current !== id) {
       endTagging?.();
-      endTagging = transcript.beginTurn(undefined, () => [tagOf(from)]);
+      endTagging = transcript.beginTurn(undefined, () => ({ tags: [tagOf(from)] }));
       transcript.ofThread(undefined).add("prompt", prompt);
     }
     current = id;

@@ -58,6 +58,7 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
   const tracked = terms && {
     expiresAt: terms.expiresAt,
     ownExpiresAt: terms.ownExpiresAt,
+    isForOther: terms.isForOther,
     schema: terms.schema,
     jsonSchema: terms.jsonSchema,
     isFollowUp: terms.isFollowUp,

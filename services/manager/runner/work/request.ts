@@ -1,4 +1,5 @@
 /** A request whose result the delivery service records. Only a complete answer counts as `answered`. */
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import { join } from "node:path";
 import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agents/contract/usage.ts";
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
@@ -74,6 +75,10 @@ export class TrackedRequestWork extends MessageWork {
     return this.key;
   }
 
+  override get requester(): Requester {
+    return this.#begun?.requester ?? super.requester;
+  }
+
   override get message(): PromptMessage {
     const { schema, jsonSchema, mismatches } = this.#tracked;
     const about = { thread: this.#request.contextId, schema, jsonSchema, lastAttempt: mismatches?.at(-1) };
@@ -110,11 +115,12 @@ export class TrackedRequestWork extends MessageWork {
   }
 
   override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
-    const { expiresAt, ownExpiresAt } = this.#tracked;
+    const { expiresAt, ownExpiresAt, isForOther } = this.#tracked;
+    const terms = { expiresAt, ownExpiresAt, isForOther, contextId: this.#request.contextId };
     const received = { ...receivedOf(this.#request), ...(firstDeliveries.delete(this.#tracked) && { deliveries: 1 }) };
     const resumable = isModelAgent(this.context) && { isResumable: true };
     Object.assign(this.#tracked, resumable);
-    this.#begun = await this.context.session.requests.begin({ ...received, ...resumable, expiresAt, ownExpiresAt });
+    this.#begun = await this.context.session.requests.begin({ ...received, ...resumable, ...terms });
     if (this.#begun.signal.aborted) {
       onUnneeded();
       return undefined;

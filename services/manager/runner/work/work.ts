@@ -2,6 +2,7 @@
  * What a turn is for. There are three kinds of work: a plain message (`message.ts`), a request whose result the delivery
  * service records (`request.ts`), and a workflow's turn (`workflow-turn.ts`). Only this folder tells them apart.
  */
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import type { Usage } from "../../../../shared/agents/contract/usage.ts";
 import type { RequestOptions } from "../../../../shared/requests/client/types.ts";
 import type { AnswerForm } from "../../../../shared/requests/contract/answer-schema.ts";
@@ -40,6 +41,8 @@ export type ToolUse = {
   answer?: { readonly content: unknown; readonly at: number } | undefined;
   /** Whether it has asked a peer, whose reply will start a turn that answers the requester. */
   hasAskedPeer: boolean;
+  /** Set if the last call that needed a decision was denied. It says so, for the sender. */
+  denial?: string | undefined;
   /** Whether it has sent any message. */
   hasSent: boolean;
   /** The files in the results of its calls. */
@@ -79,6 +82,8 @@ export type Work = {
   readonly key: string;
   /** Names the request or the run that the work is for. A plain message has none. */
   readonly purpose?: string | undefined;
+  /** Whom it is for. That of a request is known only after `prepare`. */
+  readonly requester: Requester;
   /** The message that the turn must answer, if any. */
   readonly request: Request | undefined;
   /** The turn's own message, with what the model needs to answer it. */

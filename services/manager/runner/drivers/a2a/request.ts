@@ -1,4 +1,5 @@
 /** Builds the request that sends a turn's message. */
+import { REQUESTER_KEY } from "../../../../../shared/requests/contract/requester.ts";
 import { Role, type SendMessageRequest } from "@a2a-js/sdk";
 import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
 import { JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
@@ -25,6 +26,7 @@ export function requestOf(
       metadata: {
         ...metadata,
         "ai.cotal.from": message.from,
+        [REQUESTER_KEY]: message.requester,
         // As text, because a server's Protocol Buffers would reorder its fields, and turn `minLength: 1` into 1.0.
         ...(message.jsonSchema && { [JSON_SCHEMA_KEY]: JSON.stringify(message.jsonSchema) }),
         ...(message.request && { [A2A_PARENT_KEY]: encodeParent(message.request) }),

@@ -36,6 +36,8 @@ export type Conversations = {
   readonly offersReopening: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (memory: ConversationState, sessionId?: string, thread?: string) => Promise<string>;
+  /** Whether a call of a persona's MCP server does not show which conversation makes it. */
+  readonly sharesServers: () => boolean;
   /** From now on, Cotal's MCP server has a new name whenever a thread's conversation is opened. */
   readonly useUniqueServerNames: () => void;
   /** Frees what the agent program holds for a conversation. Never rejects. */
@@ -115,6 +117,7 @@ export async function initialize(
   return {
     takesSystemPrompt,
     useUniqueServerNames: () => void (hasUniqueNames = true),
+    sharesServers: () => sharesToolServer(command) || (hasUniqueNames && (command.servers ?? []).length > 0),
     offersReopening: canReopen,
     canReopen: () => canReopen,
     canSteer: at(meta, "steering", "supported") === true,
@@ -125,6 +128,7 @@ export async function initialize(
       // The tools must know whose turn a call belongs to.
       const toolArgs =
         thread === undefined || sharesToolServer(command) ? command.mcp.args : [...command.mcp.args, thread];
+      const ofThread = thread === undefined || sharesToolServer(command) || hasUniqueNames ? [] : [thread];
       const params: NewSessionRequest = {
         cwd: launch.cwd,
         // Its profile lets a conversation read its own directories.
@@ -132,7 +136,12 @@ export async function initialize(
         ...systemPrompt,
         mcpServers: [
           { name: serverName(thread), env: [], ...command.mcp, args: toolArgs },
-          ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),
+          ...(command.servers ?? []).map(({ name, command: file, args }) => ({
+            name,
+            command: file,
+            args: [...args, ...ofThread],
+            env: [],
+          })),
         ],
         _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
       };

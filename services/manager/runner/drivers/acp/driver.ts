@@ -147,6 +147,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   if (hasThreads(launch.persona) && !isApart) return main.driver;
   return {
     ...main.driver,
+    sharesServers: conversations.sharesServers(),
     forThread: (thread) => threads.use(thread),
     closeThread: (thread) => threads.closeIfIdle(thread),
   };

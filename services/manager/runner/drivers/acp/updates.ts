@@ -1,4 +1,5 @@
 /** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
+import { LRUCache } from "lru-cache";
 import { setTimeout as delay } from "node:timers/promises";
 import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { AgentActivity } from "../../../../../shared/agents/contract/activity.ts";
@@ -17,6 +18,7 @@ import { isWork, tokensOf } from "../vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
 const INPUT_WAIT_MS = 2000;
+const MAX_EARLIER_CALLS = 64;
 
 /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
 export type Collected = {
@@ -54,6 +56,15 @@ export function collectUpdates(
   /** Gemini CLI announces a call that needs approval only with its request. */
   const askedAbout = new Set<string>();
   const running = new Map<string, ToolCallUpdate>();
+  /** The names and input of the latest calls that have ended, or were asked about. Later updates need not repeat them. */
+  const earlier = new LRUCache<string, Partial<ToolCallUpdate>>({ max: MAX_EARLIER_CALLS });
+  const remember = ({ toolCallId, title, kind, rawInput }: ToolCallUpdate): void =>
+    void earlier.set(
+      toolCallId,
+      Object.fromEntries(
+        Object.entries({ title, kind, rawInput }).filter(([, value]) => value !== undefined && value !== null),
+      ),
+    );
   /** OpenCode sends the diff of an edit only in its request. */
   const requested = new Map<string, ToolCallUpdate["content"]>();
   const outputs = new Map<string, ReturnType<typeof collectText>>();
@@ -72,6 +83,7 @@ export function collectUpdates(
   let hasAsked = false;
   // In ACP, a field that is null stays as it was.
   const complete = (call: ToolCallUpdate): ToolCallUpdate => ({
+    ...earlier.get(call.toolCallId),
     ...running.get(call.toolCallId),
     ...Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null)),
     toolCallId: call.toolCallId,
@@ -113,6 +125,8 @@ export function collectUpdates(
     };
   };
   const trackTool = (update: ToolCallUpdate, isAnnouncement: boolean): void => {
+    // Some programs send a further update for a call that has ended.
+    if (ended.has(update.toolCallId) && (update.status ?? undefined) === undefined) return;
     const call = complete(update);
     const title = call.title ?? "Tool call";
     if (!running.has(call.toolCallId)) {
@@ -131,6 +145,7 @@ export function collectUpdates(
     running.delete(call.toolCallId);
     outputs.delete(call.toolCallId);
     ended.add(call.toolCallId);
+    remember(call);
     if (isWork(call)) onWork();
     // Most agents report the input only after they have announced the call.
     const input = JSON.stringify(transcript.redactValue(call.rawInput)) ?? "";
@@ -143,7 +158,6 @@ export function collectUpdates(
       status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
     }
   };
-  // Some programs send a further update for a call that has ended.
   const unfinished = (): ToolCallUpdate[] => [...running.values()].filter(({ toolCallId }) => !ended.has(toolCallId));
   return {
     runningCalls: () => unfinished().map((call) => ({ id: call.toolCallId, title: recent.describe(call).title })),
@@ -152,7 +166,8 @@ export function collectUpdates(
     continueText: () => void (messageId = undefined),
     add: (update) => {
       counts.updates += 1;
-      if (update.sessionUpdate === "tool_call") ended.delete(update.toolCallId);
+      // A program can use an id again.
+      if (update.sessionUpdate === "tool_call" && ended.delete(update.toolCallId)) earlier.delete(update.toolCallId);
       if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update")
         trackTool(update, update.sessionUpdate === "tool_call");
       if (update.sessionUpdate === "plan") recordPlan(transcript, update.entries);
@@ -172,6 +187,9 @@ export function collectUpdates(
     },
     asked: async (call) => {
       hasAsked = true;
+      // An id that is used again must not show the approver an earlier call's input.
+      if (ended.delete(call.toolCallId) || askedAbout.has(call.toolCallId)) earlier.delete(call.toolCallId);
+      remember(complete(call));
       if (!running.has(call.toolCallId)) askedAbout.add(call.toolCallId);
       if (diffsOf(call).length > 0) requested.set(call.toolCallId, call.content);
       const announced = (): unknown => running.get(call.toolCallId)?.rawInput;
@@ -189,8 +207,8 @@ export function collectUpdates(
       // OpenCode first asks to leave its directory, without saying what for.
       const reading = running.get(call.toolCallId);
       if (command.preset === "opencode" && call.kind === "other" && reading?.kind === "read") return reading;
-      const [earlier, own] = [announced(), call.rawInput];
-      return complete(isObject(earlier) && isObject(own) ? { ...call, rawInput: { ...earlier, ...own } } : call);
+      const [before, own] = [announced(), call.rawInput];
+      return complete(isObject(before) && isObject(own) ? { ...call, rawInput: { ...before, ...own } } : call);
     },
     finish: () => {
       endPassage();

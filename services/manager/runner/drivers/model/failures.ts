@@ -5,7 +5,7 @@ import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { systemCode } from "../../../../../shared/core/contract/errors.ts";
 import type { ConditionCode } from "../driver.ts";
 import { explainError, refusesImages } from "../vendors.ts";
-import { ConnectionFailure } from "./http.ts";
+import { ConnectionFailure } from "../../streaming-fetch.ts";
 
 type OutageFacts = {
   readonly code: ConditionCode;
@@ -57,7 +57,8 @@ export function explainModelError(thrown: unknown, { model, key }: ModelApi): Er
   }
   const body = APICallError.isInstance(thrown) ? thrown.responseBody : undefined;
   const explained = explainError({ code: status, message: body || said });
-  if (status === 413 || explained.conversation === "full" || ALSO_TOO_LONG.test(said)) return new PromptTooLong(message);
+  if (status === 413 || explained.conversation === "full" || ALSO_TOO_LONG.test(said))
+    return new PromptTooLong(message);
   const isUnpaid =
     status === 402 || at(thrown, "data", "error", "code") === "insufficient_quota" || NO_CREDIT.test(said);
   if (isUnpaid) return new Outage(message, { code: "billing" });

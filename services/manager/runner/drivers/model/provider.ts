@@ -9,7 +9,7 @@ import type {
 import type { ModelApi } from "../../../../../shared/agents/programs/model-api.ts";
 import type { ModelStep, ToolCall } from "../../../../../shared/requests/contract/conversations.ts";
 import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
-import { streamingFetch } from "./http.ts";
+import { streamingFetch } from "../../streaming-fetch.ts";
 import { REASONING_FIELD } from "./messages.ts";
 
 type Text = Exclude<ModelStep["content"][number], ToolCall>;

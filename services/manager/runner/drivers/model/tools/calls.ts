@@ -47,7 +47,7 @@ async function resultOfCall(
   call: ToolCall,
   tools: readonly Tool[],
 ): Promise<ToolResult> {
-  const { conversation, permissions, session, signal, thread, turn } = context;
+  const { conversation, permissions, session, signal, thread } = context;
   const hasStarted = conversation.steps.some((step) => step.kind === "start" && step.call === call.number);
   if (hasStarted) return unknownOutcome("you were stopped while it ran");
 
@@ -63,7 +63,7 @@ async function resultOfCall(
 
   if (tool.guard !== undefined) {
     const asked = { ...tool.guard.call, rawInput: args };
-    const options = { held: signal, onlyReads: tool.guard.onlyReads, whileAsking: turn.wait };
+    const options = { held: signal, onlyReads: tool.guard.onlyReads };
     const { allow, note } = await permissions.request(asked, thread, options);
     signal.throwIfAborted();
     if (allow !== true)

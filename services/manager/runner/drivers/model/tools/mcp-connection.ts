@@ -1,12 +1,9 @@
 /** The connection to one of a persona's MCP servers. It opens when it is first needed, and again after it has broken. */
-import { Client, SdkHttpError, StreamableHTTPClientTransport, type Transport } from "@modelcontextprotocol/client";
-import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
-import type { McpServer, ProgramServer } from "../../../../../../shared/agents/files/mcp-servers.ts";
-import { markCommand } from "../../../descendants.ts";
-import { inSharedWorkspace } from "../../../shared-workspace.ts";
-import { outputRecorder } from "../../../transcript.ts";
+import { Client, SdkHttpError } from "@modelcontextprotocol/client";
+import type { McpServer } from "../../../../../../shared/agents/files/mcp-servers.ts";
+import { httpTransport } from "../../../mcp-server/http-relay.ts";
 import { Outage } from "../failures.ts";
-import { streamingFetch } from "../http.ts";
+import { programTransport } from "./program-transport.ts";
 import type { ToolHost } from "./tool.ts";
 
 export type McpConnection = {
@@ -32,15 +29,20 @@ export function mcpConnection(host: ToolHost, name: string, settings: McpServer)
     clients.delete(client);
     client.close().catch(() => undefined);
   };
-  host.onStop(async () => void (await Promise.allSettled([...clients].map((client) => client.close()))));
+  host.onStop(async () => {
+    await Promise.allSettled([...clients].map((client) => client.close()));
+  });
 
   const connect = async (): Promise<Client> => {
     host.stopping.throwIfAborted();
-    const client = new Client({ name: "cotal", version: "1" }, { versionNegotiation: { mode: "auto" } });
+    // Some programs exit if they are asked for their versions before `initialize`.
+    const mode = "url" in settings ? "auto" : "legacy";
+    const client = new Client({ name: "cotal", version: "1" }, { versionNegotiation: { mode } });
+    const transport = "url" in settings ? httpTransport(settings) : programTransport(host, settings);
     clients.add(client);
     current = client;
     try {
-      await client.connect(transportOf(host, settings), { timeout: CONNECT_MS, signal: host.stopping });
+      await client.connect(transport, { timeout: CONNECT_MS, signal: host.stopping });
     } catch (thrown) {
       discard(client);
       throw unavailable(name, settings, thrown);
@@ -63,32 +65,3 @@ export function unavailable(name: string, settings: McpServer, thrown: unknown):
   const message = `its MCP server ${name} cannot be used: ${cause}`;
   return "url" in settings && !isRefusal(thrown) ? new Outage(message, { code: "server" }) : new Error(message);
 }
-
-function transportOf(host: ToolHost, settings: McpServer): Transport {
-  if (!("url" in settings)) return programTransport(host, settings);
-  const requestInit = { headers: settings.headers ?? {} };
-  return new StreamableHTTPClientTransport(new URL(settings.url), { fetch: streamingFetch, requestInit });
-}
-
-function programTransport({ dir, command, launch, transcript }: ToolHost, server: ProgramServer): Transport {
-  const { cwd, user } = launch;
-  const own = { file: server.command, args: server.args ?? [] };
-  const line = user === undefined ? own : asUser(inSharedWorkspace(cwd, own, user.gid), user);
-  const { file, args, env: marker } = markCommand(dir, line);
-  const env = { ...command.env, ...server.env, ...marker };
-  const transport = new StdioClientTransport({ command: file, args: [...args], cwd, env, stderr: "pipe" });
-  const record = outputRecorder(transcript);
-  transport.stderr?.on("data", (chunk: Buffer) => record(chunk.toString())).on("end", () => record("\n"));
-  return transport;
-}
-
-type CommandLine = { readonly file: string; readonly args: readonly string[] };
-
-/** The transport cannot change the user itself. Agents have their own users only on Linux. */
-const asUser = (
-  { file, args }: CommandLine,
-  { uid, gid }: { readonly uid: number; readonly gid: number },
-): CommandLine => ({
-  file: "/usr/bin/setpriv",
-  args: [`--reuid=${uid}`, `--regid=${gid}`, "--clear-groups", file, ...args],
-});

@@ -4,9 +4,10 @@ import { AjvJsonSchemaValidator } from "@modelcontextprotocol/client/validators/
 import type { McpServer } from "../../../../../../shared/agents/files/mcp-servers.ts";
 import { retry } from "../../../../../../shared/core/async/retry.ts";
 import type { StepFile } from "../../../../../../shared/requests/contract/conversations.ts";
+import { REQUESTER_KEY } from "../../../../../../shared/requests/contract/requester.ts";
 import { asMcpCall } from "../../../permissions/tool-call.ts";
 import { Outage } from "../failures.ts";
-import { ConnectionFailure } from "../http.ts";
+import { ConnectionFailure } from "../../../streaming-fetch.ts";
 import { type McpConnection, isRefusal, mcpConnection, unavailable } from "./mcp-connection.ts";
 import {
   type Arguments,
@@ -111,7 +112,7 @@ async function callTool(
     try {
       return resultOf(
         await client.callTool(
-          { name: tool.name, arguments: args },
+          { name: tool.name, arguments: args, _meta: { [REQUESTER_KEY]: context.message.requester } },
           { ...options, signal: isSafe ? signal : lateSignal },
         ),
       );

@@ -1,7 +1,7 @@
-/** The `fetch` with which a model agent calls its model and its MCP servers. */
+/** The `fetch` with which a runner calls a model or an MCP server. */
 import { Readable, Transform, pipeline } from "node:stream";
-import { systemCode } from "../../../../../shared/core/contract/errors.ts";
-import { sendRequest } from "../../../../../shared/core/http/client.ts";
+import { systemCode } from "../../../shared/core/contract/errors.ts";
+import { sendRequest } from "../../../shared/core/http/client.ts";
 
 const MAX_REPLY_BYTES = 64 * 2 ** 20;
 const WITHOUT_BODY: readonly number[] = [204, 205, 304];
