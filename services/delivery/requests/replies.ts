@@ -81,7 +81,11 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
   };
 }
 
-function hasLostConversation(request: RequestRow, agent: string, { conversationId, conversationLost }: ReplyPart): boolean {
+function hasLostConversation(
+  request: RequestRow,
+  agent: string,
+  { conversationId, conversationLost }: ReplyPart,
+): boolean {
   const { isResumable, previousAgent, isPreviousAgentResumable } = request;
   // An agent that continues from the stored conversation cannot know of an answer that was not stored there.
   if (isResumable === true && previousAgent !== undefined && isPreviousAgentResumable !== true) return true;

@@ -72,7 +72,13 @@ async function chooseRoute(context: RequestContext, request: RequestRow, thread?
   const { agent, agentUid, conversation, conversationId, isConversationErased } = thread ?? {};
   const previous = { previousAgent: agent, previousAgentUid: agentUid, previousConversationId: conversationId };
   const isResumable = thread?.isAgentResumable;
-  const chosen = { route: to, conversation, ...previous, isPreviousAgentResumable: isResumable, isPreviousAgentGone: isConversationErased };
+  const chosen = {
+    route: to,
+    conversation,
+    ...previous,
+    isPreviousAgentResumable: isResumable,
+    isPreviousAgentGone: isConversationErased,
+  };
   if (agent === undefined) return chosen;
   if (!(await exists(context, agent, agentUid))) return { ...chosen, isPreviousAgentGone: true };
   if ("agent" in to || thread?.isAgentAbsent === true) return chosen;

@@ -95,17 +95,18 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
   };
 
 /** What the callback of `session.onRequest` gets. */
-export type ActiveRequest = IncomingRequest & Pick<RequestWork, "requester"> & {
-  /**
-   * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
-   * `concurrency`, so agents that ask each other cannot block each other.
-   */
-  readonly ask: (
-    to: RequestTarget,
-    content: Content,
-    options?: Omit<RequestOptions, "parent">,
-  ) => Promise<RequestStatus>;
-};
+export type ActiveRequest = IncomingRequest &
+  Pick<RequestWork, "requester"> & {
+    /**
+     * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
+     * `concurrency`, so agents that ask each other cannot block each other.
+     */
+    readonly ask: (
+      to: RequestTarget,
+      content: Content,
+      options?: Omit<RequestOptions, "parent">,
+    ) => Promise<RequestStatus>;
+  };
 
 /** What the callback of `session.onRequest` returns, unless that is only text. */
 export type RequestAnswer = {

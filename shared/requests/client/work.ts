@@ -91,10 +91,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
         ? { hasPresence: link.isPresent(), ...(isResumable === true && { isResumable }) }
         : { idleMs: Math.round(performance.now() - activeAt) };
     try {
-      const report = await link.command(
-        { op, sender: from.id, messageId, ...own, ...hints },
-        patience,
-      );
+      const report = await link.command({ op, sender: from.id, messageId, ...own, ...hints }, patience);
       const { state, isLeftToOthers } = report;
       requester = report.requester ?? requester;
       op = "check";
@@ -110,7 +107,8 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
       return isDenied || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
-  const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || (!isForOther && Date.now() < expiresAt);
+  const isDecided = (read: string): boolean =>
+    read !== "unknown" || unneeded.signal.aborted || (!isForOther && Date.now() < expiresAt);
   const state = await retry<string>({ until: isDecided, delay: POLL_MS, signal: link.closing }, (retries) =>
     readState(isFirstDelivery && retries === 0 ? { isFirstDelivery } : undefined),
   );
