@@ -8,7 +8,7 @@ import { countTokens, countTurn, isCounted } from "./limits.ts";
 
 /** Call before the prompt. Returns the function to call after it, which also tells the transcript how the turn ended. */
 export function startCounting(
-  { status, store, transcript, launch }: TurnContext,
+  { dir, status, store, transcript, launch }: TurnContext,
   driver: Driver,
   { work, tools }: { readonly work: Work; readonly tools: ToolUse },
 ): (ending: Ending, result: PromptResult, isBlamed: boolean) => void {
@@ -22,7 +22,9 @@ export function startCounting(
     // A provider outage with no reported usage does not count against the agent's limits.
     const isOutage = result.ended === "with-error" && result.outage !== undefined && !isInputsError(result, isBlamed);
     if (!isOutage || (tokens ?? cost) !== undefined) {
-      const count = isCounted(launch.persona, work.purpose) ? countTurn : countTokens;
+      // The agents of a shared process count their turns apart.
+      const purpose = work.purpose === undefined ? undefined : `${dir} ${work.purpose}`;
+      const count = isCounted(launch.persona, purpose) ? countTurn : countTokens;
       count(store.state, tokens ?? 0, Date.now());
       work.count?.(result.total ?? { tokens, cost }, result.total !== undefined);
     }
