@@ -241,12 +241,11 @@ async function monitor(agent: Agent): Promise<void> {
   if (isToldToStop()) return;
   const failure = process.exit.failure ?? UNEXPLAINED_EXIT;
   if (!restartsWithoutBlame(agent, process.exit)) return handleExit(agent, failure, process.isReady);
-  if (process.isReady) {
-    context.telemetry.crashed();
-    agent.save({ restarts: agent.record.restarts + 1 });
-  }
-  // `supervise` starts it again, with a delay that grows if this keeps happening.
-  throw new CotalError(ErrorCode.Unavailable, failure.message);
+  // `supervise` starts it again, with a delay that grows while its starts are cut short.
+  if (!process.isReady) throw new CotalError(ErrorCode.Unavailable, failure.message);
+  context.telemetry.crashed();
+  context.log.warn("The process of a model agent has ended; restarting the agent", { agent: agent.record.name });
+  agent.save({ restarts: agent.record.restarts + 1 });
 }
 
 /** The end of the shared process does not count as a crash of each agent in it, unless that may never restart. */
