@@ -5,7 +5,7 @@ import { agentItem, agentTable, detailLines } from "../format.ts";
 import { localDirectories, workspaceOf } from "../project.ts";
 import { localWorkspace } from "../../core/connection/project-notices.ts";
 import { type Exit, wholeNumber } from "../../core/exit.ts";
-import { logLine } from "../log-line.ts";
+import { logLinesWithHeadings } from "../log-line.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 
@@ -65,6 +65,7 @@ export function registerLogs(program: Command): void {
 function logs(invocation: Invocation<LogsOptions>, name = ""): Promise<void> {
   const { options, out } = invocation;
   return withAgents(invocation, async (agents) => {
-    for await (const entry of agents.logs(name, options)) await out.write(...logLine(entry));
+    const lineOf = logLinesWithHeadings();
+    for await (const entry of agents.logs(name, options)) await out.write(...lineOf(entry));
   });
 }

@@ -5,6 +5,7 @@
  * - `data-version`: how many of `../migrations` have run
  * - `agents/ID/agent.json`: an agent's record, next to its runner's files
  * - `ended.json`: the most recently ended agents
+ * - `earlier-logs/`: the logs of a team's ended agents
  * - `transcripts/`, `uploads/`: transcripts, and files for turns, that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
  * - `permission-choice.json`: an answer that `cotal do` remembers

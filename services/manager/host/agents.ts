@@ -46,7 +46,14 @@ export function hostAgents(context: HostContext): HostedAgents {
     const { agentId, goal } = agent.record;
     agents.set(agentId, agent);
     unsettled.set(agentId, goal);
-    void supervise(agent).then(() => agent.isRemoved && agents.delete(agentId));
+    void supervise(agent).then(() => agent.isRemoved && forget(agentId));
+  };
+  const forget = (agentId: string): void => {
+    agents.delete(agentId);
+    context.earlierLogs.keepOnly([
+      ...hosted.all().map(({ record }) => record),
+      ...files.ended().map(({ info }) => info),
+    ]);
   };
   /** Holds the slot of an agent that has no record yet, so that one that wakes meanwhile does not take it. */
   let admitting: Occupant[] = [];

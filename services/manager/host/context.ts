@@ -11,6 +11,7 @@ import type { UnreadAnswer, UnreadArgs } from "../../../shared/messaging/contrac
 import { type Catalog, createCatalog } from "../personas/catalog.ts";
 import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
+import { EarlierLogs } from "./earlier-logs.ts";
 import { type AgentFiles, type AgentRecord, agentFiles } from "./agent-files.ts";
 import { UsageLimits } from "./usage-limits.ts";
 import { type AgentUsers, agentUsers } from "./users.ts";
@@ -35,6 +36,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly executor: Executor;
   readonly variables: ReadVariables;
   readonly files: AgentFiles;
+  readonly earlierLogs: EarlierLogs;
   /** The transcripts that were transferred to this manager. */
   readonly transcripts: Staging;
   /** The files that were uploaded for turns. */
@@ -92,6 +94,7 @@ export function hostContext(
     | "usageLimits"
     | "variables"
     | "files"
+    | "earlierLogs"
     | "transcripts"
     | "uploads"
     | "users"
@@ -109,6 +112,7 @@ export function hostContext(
     ...rest,
     variables,
     files: agentFiles(data, rest.log),
+    earlierLogs: new EarlierLogs(data),
     transcripts: openStaging(join(data, "transcripts")),
     uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,

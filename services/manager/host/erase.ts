@@ -40,11 +40,12 @@ export async function eraseWork(
   const outcomes = [
     ...present.flat(),
     ...context.files.ended().flatMap((ended) => eraseEnded(context, ended, selection)),
+    ...eraseEarlierLogs(context, selection),
   ];
   const total = (field: "entries" | "files"): number =>
     outcomes.reduce((sum, { work }) => sum + (work?.[field] ?? 0), 0);
   return {
-    agents: outcomes.map(({ agent }) => agent),
+    agents: [...new Set(outcomes.map(({ agent }) => agent))],
     approvals: outcomes.flatMap(({ agentId, work }) =>
       (work?.approvals ?? []).map(({ id, expiresAt }) => checkpointToken(agentId, id, expiresAt)),
     ),
@@ -135,6 +136,16 @@ function eraseEnded({ files }: HostContext, ended: EndedAgent, selection: EraseS
   }
   if (work.entries > 0) files.replaceEnded({ ...withoutQuotedOutput(ended), log: rewritten });
   return work.isInvolved ? [{ agent, agentId, work, remaining }] : [];
+}
+
+function eraseEarlierLogs({ earlierLogs }: HostContext, selection: EraseSelection): Outcome[] {
+  const outcomes: Outcome[] = [];
+  earlierLogs.rewrite((log) => {
+    const { work, rewritten } = eraseEntries(log.entries, selection, log.address);
+    if (work.isInvolved) outcomes.push({ agent: log.address, agentId: log.agentId, work, remaining: [] });
+    return work.entries === 0 ? log : { ...log, entries: rewritten };
+  });
+  return outcomes;
 }
 
 /** The reason of a crash ends with the program's last output. */

@@ -6,6 +6,9 @@ import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS, type AddedHostApi } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
+import type { TranscriptEntry } from "../runner/control/protocol.ts";
+import type { EndedAgent } from "./agent-files.ts";
+import { continuing } from "./earlier-logs.ts";
 import { type TranscriptRange, readTranscript, withoutTags } from "../runner/transcript.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
@@ -71,7 +74,7 @@ export function hostOperations(
     list: ({ owner, run, ended }) =>
       infos(ended).filter((info) => info.owner === (owner ?? info.owner) && info.run === (run ?? info.run)),
     erase: (selection) => eraseWork(context, agents, selection),
-    logs: (args) => readLog(agents, args),
+    logs: (args) => readLog(context, agents, args),
     activity: ({ agentId }) => agents.get(agentId)?.readyRunner?.call("activity", {}) ?? { calls: [], text: "" },
     steer: ({ agentId, ...message }) =>
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
@@ -217,12 +220,11 @@ async function changeMembership(agent: Agent, args: HostArgs<"membership">): Pro
   return agent.info();
 }
 
-function readLog(agents: HostedAgents, { agentId, after, limit }: HostArgs<"logs">): LogsAnswer {
+function readLog(context: HostContext, agents: HostedAgents, { agentId, ...range }: HostArgs<"logs">): LogsAnswer {
   const agent = agents.get(agentId);
-  const all: readonly LogEntry[] =
-    agent === undefined
-      ? logPage(agents.ended(agentId)?.log.map(withoutTags) ?? [], { after, limit })
-      : readTranscript(agent.directory, { after, limit }).map(withoutTags);
+  const stored: readonly EndedAgent["log"][number][] =
+    agent === undefined ? endedLog(context, agents.ended(agentId), range) : presentLog(agent, range);
+  const all = stored.map(withoutTags);
   let bytes = 0;
   const entries = all.filter(
     (entry, index) => (bytes += Buffer.byteLength(JSON.stringify(entry))) <= MAX_LOG_REPLY_BYTES || index === 0,
@@ -230,8 +232,28 @@ function readLog(agents: HostedAgents, { agentId, after, limit }: HostArgs<"logs
   return { entries, truncated: entries.length < all.length, ended: agent === undefined };
 }
 
+function presentLog({ context, record, directory }: Agent, range: TranscriptRange): readonly TranscriptEntry[] {
+  const all = record.goal.args.team === undefined ? [] : context.earlierLogs.of(record);
+  if (all.length === 0) return readTranscript(directory, range);
+  // An agent whose removal was interrupted has its own entries there already.
+  const isAdded = all.some(({ agentId }) => agentId === record.agentId);
+  const own = isAdded ? [] : continuing(all, readTranscript(directory, { limit: Infinity }));
+  return logPage([...all.flatMap(({ entries }) => entries), ...own], range);
+}
+
+function endedLog(
+  { earlierLogs }: HostContext,
+  ended: EndedAgent | undefined,
+  range: TranscriptRange,
+): EndedAgent["log"] {
+  if (ended === undefined) return [];
+  const all = earlierLogs.of(ended.info);
+  const untilOwn = all.slice(0, all.findIndex(({ agentId }) => agentId === ended.agentId) + 1);
+  return logPage(untilOwn.length === 0 ? ended.log : untilOwn.flatMap(({ entries }) => entries), range);
+}
+
 /** Selects entries as `readTranscript` does. */
-function logPage(log: readonly LogEntry[], { after, limit }: TranscriptRange): readonly LogEntry[] {
+function logPage<E extends LogEntry>(log: readonly E[], { after, limit }: TranscriptRange): E[] {
   return after === undefined ? log.slice(-limit) : log.filter(({ seq }) => seq > after).slice(0, limit);
 }
 

@@ -299,6 +299,10 @@ async function remove(agent: Agent, end: End): Promise<void> {
   await advanceName(context, record, { state: "released" });
   if (context.closing.aborted) return;
   const { agentId, uids, goal } = record;
+  if (goal.args.team !== undefined) {
+    const entries = readTranscript(directory, { limit: Infinity });
+    context.earlierLogs.add(record, { agentId, address: `${record.owner}.${actorOf(record)}`, entries });
+  }
   const log = readTranscript(directory, { limit: LOG_TAIL.entries }).map((entry) => ({
     ...entry,
     text: shorten(entry.text, LOG_TAIL.characters),

@@ -205,7 +205,16 @@ export const LogsArgs = z.strictObject({
 });
 export type LogsArgs = z.infer<typeof LogsArgs>;
 /** An entry of an agent's log. `kind` is `prompt`, `text`, `tool`, `permission`, `turn`, `output` or `runner`. */
-export const LogEntry = z.object({ seq: count, at: count, kind: z.string(), text: z.string() });
+export const LogEntry = z.object({
+  seq: count,
+  at: count,
+  kind: z.string(),
+  text: z.string(),
+  /** The id of the request that the entry is for. */
+  request: unlisted(z.string()),
+  /** Whom that work is for, as `owner.actor`. */
+  requester: unlisted(z.string()),
+});
 export type LogEntry = z.infer<typeof LogEntry>;
 /** `truncated` means that further entries did not fit in the reply, and `ended` that the agent will write no more. */
 export const LogsAnswer = z.object({ entries: z.array(LogEntry), truncated: z.boolean(), ended: z.boolean() });

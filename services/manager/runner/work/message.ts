@@ -1,4 +1,5 @@
 /** A plain message, a post or a reply. Nothing records its result. The other kinds of work build on it. */
+import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import type { Requester } from "../../../../shared/requests/contract/requester.ts";
 import { isModelAgent } from "../context.ts";
 import { retry } from "../../../../shared/core/async/retry.ts";
@@ -28,6 +29,8 @@ export class MessageWork implements Work {
   }
 
   get requester(): Requester {
+    // Such a turn reads the posts of many senders, and none of them has asked the agent.
+    if (this.input.kind === "post") return { id: dotForm(this.context.session.me.principal) };
     const { from = this.input.from, contextId } = this.request ?? {};
     return { id: from, ...(contextId !== undefined && { thread: contextId }) };
   }
