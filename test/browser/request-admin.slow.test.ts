@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { approvalsOf } from "../../shared/sdk/index.ts";
+import { append, beginNext } from "../requests/support/conversations.ts";
 import { click, expectText } from "./browser.ts";
 import {
   MARKUP,
@@ -68,6 +69,31 @@ test("a request's tree shows its child and that agent's approval as they change"
   const starts = await Promise.all(bars.map(async (bar) => (await bar.boundingBox()).x));
   expect(starts[0]).toBeLessThan(starts[2]);
   await expectAccessible();
+});
+
+test("a request shows its model agent's calls, whose markup stays text", async () => {
+  const agent = await space.sessions.own({ credentials: signedIn({ actor: "model", state: space.state }) });
+  const request = await alice.request({ agent: "model" }, "hello");
+  const { ref } = await beginNext(agent);
+  const calls = ["lookup", "reset"].map((tool, number) => ({ type: "call", number, id: "id", tool, arguments: "{}" }));
+  await append(agent, ref, 0, [
+    {
+      kind: "model",
+      model: "qwen3",
+      by: "uid",
+      content: calls,
+      tokens: { input: 120, output: 30 },
+      durationMs: 1500,
+      promptLength: 9,
+    },
+    { kind: "result", call: 0, outcome: "done", text: MARKUP, durationMs: 40 },
+  ]);
+  await page.goto(`/requests/${request.id}`);
+  await expectText(page, ".request-calls li", /Model qwen3.*120 tokens in, 30 out/);
+  await expectText(page, ".request-calls li", /Tool reset.*under way/);
+  await expectMarkupAsText(".request-calls dd");
+  await expectAccessible();
+  await request.cancel();
 });
 
 test("only the operator's console can cancel another sender's request", async () => {
