@@ -52,6 +52,7 @@ export async function startRealAgents(preset: PresetName) {
   };
   return {
     machine,
+    sessions,
     start,
     /** Opens a session of the agents' owner, as a person. */
     person: () => sessions.minted({ owner: OWNER, actor: "cli" }),

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, onTestFailed, onTestFinished, test } from "vitest";
 import type { PresetName } from "../../shared/agents/files/persona.ts";
+import { OWNER } from "../support/agents/runners.ts";
+import { startItTools } from "../support/models/it-tools.ts";
 import { PATIENCE, type RealAgent, type RealAgents } from "./real-agents.ts";
 
 const SERVER = { command: "node", args: [join(import.meta.dirname, "../agents/support/accounts-server.mjs")] };
@@ -66,6 +68,38 @@ export function describeRules(preset: PresetName, agents: () => RealAgents): voi
         }));
         expect([name, note === "true"]).toEqual([name, name === "notes.txt"]);
       }
+    });
+
+    test("a call that waits for approval holds up no other caller, and each learns of their own decision", async () => {
+      const tools = await startItTools();
+      onTestFinished(tools.stop);
+      const agent = await agents().start("accounts", { role: "accounts", mcpServers: { it: { url: tools.url } } });
+      onTestFailed(() => console.error(agent.log().slice(-4000)));
+      onTestFinished(() => agent.runner.stop());
+      const { model } = agents().machine;
+      const ask = async (actor: string, script: string) =>
+        (await agents().sessions.minted({ owner: OWNER, actor })).request({ role: "accounts" }, script, {
+          thread: "t",
+        });
+      const waiting = () => agent.runner.status().permissions;
+      const reset = model.script({ server: "it", tool: "reset_password", args: { user: "me" } });
+
+      const ann = await ask("ann", reset);
+      await expect.poll(waiting, PATIENCE).toHaveLength(1);
+      const bob = await ask("bob", reset);
+      await expect.poll(waiting, PATIENCE).toHaveLength(2);
+      expect((await (await ask("cy", model.script({ say: "Hello" }))).result()).text).toBe("Hello");
+      expect(waiting()).toMatchObject([
+        { forRequest: ann.id, requester: { id: `${OWNER}.ann` } },
+        { forRequest: bob.id, requester: { id: `${OWNER}.bob` } },
+      ]);
+
+      const [first, second] = waiting();
+      await agent.runner.call("decide", { id: second.id, allow: true });
+      expect((await bob.result()).text).toContain("reset for me");
+      await agent.runner.call("decide", { id: first.id, allow: false });
+      expect((await ann.result()).text).toMatch(/denied|rejected/i);
+      expect(tools.calls).toMatchObject([{ meta: { "ai.cotal.requester": { id: `${OWNER}.bob`, thread: "t" } } }]);
     });
   });
 }

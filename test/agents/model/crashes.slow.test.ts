@@ -31,7 +31,7 @@ async function begin(step: string): Promise<void> {
 beforeAll(async () => {
   [space, tools] = await Promise.all([startManagedSpace(), startItTools()]);
   const model = await startModel(async (call) => {
-    await begin(`${call.body.model} ${call.results.length + 1}`);
+    await begin(`${String(call.body.model)} ${call.results.length + 1}`);
     return reply(call);
   });
   tools.onCall = ({ tool }) => begin(tool);
@@ -59,8 +59,7 @@ async function ticketKilledAt(step: string | undefined, delayMs?: number) {
     killed = sleep(delayMs ?? 0).then(() => sigkill(pid));
     return delayMs === undefined ? killed.then(() => sleep(100)) : undefined;
   };
-  // By name, because a role's request that is killed in its first moments waits a minute for the broker.
-  const result = await (await space.session.request({ agent: "front" }, "I forgot my password.")).result();
+  const result = await (await space.session.request({ role: "front" }, "I forgot my password.")).result();
   await killed;
   await expect.poll(async () => (await pidOf("front")) !== pid, POLL).toBe(step !== undefined);
   // Each of the five stored replies counts once.

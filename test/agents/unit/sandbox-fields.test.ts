@@ -123,11 +123,11 @@ test("an MCP server gets the manager's variables, and a missing variable or prog
   expect(problem({ PATH: "/bin", KEY: "secret" })).toBeUndefined();
 });
 
-test("a subagent's list of MCP servers is read, and those without a command get a warning that has no secret", () => {
+test("a subagent's list of MCP servers is read, and those that cannot be used get a warning that has no secret", () => {
   const { persona, warnings } = read(
-    "mcpServers:\n  - github\n  - web: {url: 'https://x.test/?key=SECRET'}\n  - docs: {type: stdio, command: docs}",
+    "mcpServers:\n  - github\n  - web: {type: sse, url: 'https://x.test/?key=SECRET'}\n  - docs: {type: stdio, command: docs}\n  - it: {type: http, url: 'https://x.test/mcp'}",
   );
-  expect(persona.mcpServers).toEqual({ docs: { command: "docs" } });
+  expect(persona.mcpServers).toEqual({ docs: { command: "docs" }, it: { url: "https://x.test/mcp" } });
   expect(warnings).toEqual(
     ["github", "web"].map((name) => expect.stringContaining(`mcpServers: ${name} has no effect`)),
   );

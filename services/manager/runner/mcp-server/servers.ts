@@ -72,7 +72,8 @@ export async function serveServers(context: RunnerContext, permitting: Promise<P
     const closed = new AbortController();
     socket.on("close", () => closed.abort());
     const lines = splitLines(socket);
-    const question = Question.parse(parseJson((await lines.next()).value ?? ""));
+    const first = await lines.next();
+    const question = Question.parse(parseJson(first.done === true ? "" : first.value));
     const settings = servers.find(({ name }) => name === question.server)?.settings;
     const decideCall = async (call: string, withdrawal: AbortSignal): Promise<CallVerdict> =>
       decide(await permitting, question, call, withdrawal);

@@ -24,7 +24,6 @@ const MAX_POSTS_LENGTH = 32 * 1024;
 const MAX_SAVED_LENGTH = 256 * 1024;
 /** A model agent saves every request that it works on. Further ones stay unacknowledged at the broker. */
 const MAX_SAVED_LENGTH_IF_RESUMABLE = 16 * 2 ** 20;
-const ADOPTION_DELAY_MS = 100;
 
 /** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
 export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === "quiet-post";
@@ -125,13 +124,13 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     for (const entry of entries) entry.acknowledger = undefined;
   }
 
-  /** Requests that start together share one write, and one that ends at once needs none. */
+  /** Requests that start together share one write. If the process dies before it, the broker offers them again only after a minute. */
   adoptSoon(input: Input): void {
     if (this.#toAdopt.push(input) > 1) return;
-    setTimeout(() => {
+    setImmediate(() => {
       const queued = this.#toAdopt.splice(0).filter(({ key }) => this.#entries.has(key));
       if (queued.length > 0) this.adopt(...queued);
-    }, ADOPTION_DELAY_MS);
+    });
   }
 
   /** Returns inputs to the broker, which delivers them again after `delayMs`. */
