@@ -58,7 +58,16 @@ test("cotal init --model starts three agents, whose threads outlast a new versio
   });
   expect(model.calls.at(-1).system).toContain("kindly");
 
+  await space.json("team", "down", file);
+  await space.json("team", "up", file);
+  await ask("lead", "Hello", "bob");
+  const log = await space.json("logs", "lead");
+  expect(log).toContainEqual(expect.objectContaining({ text: "Where is order 17?", request: id }));
+  expect(log.map(({ seq }) => seq)).toEqual(log.map((_, index) => index + 1));
+  expect((await space.run("logs", "orders")).out).toMatch(/^-- req_\w+ for \w+\.cli\n.*Where is order 17/m);
+
   await space.run("task", "erase", "--caller", "cli", "--thread", "ann", "--yes");
+  expect((await space.run("logs", "lead")).out).toMatch(/^(?![^]*order 17)[^]*Hello/);
   expect(await ask("lead", "And 19?", "ann")).toMatchObject({ text: "And 19?" });
   await space.json("team", "down", file);
 }, 180_000);
@@ -91,6 +100,20 @@ test("another holder continues a thread and an open request, and --fresh starts 
   expect(await ask("desk", "two", "t")).toMatchObject({ text: "one two", conversationLost: false });
   await space.json("agent", "restart", "desk2", "--fresh");
   expect(await ask("desk", "three", "t")).toMatchObject({ text: "three", conversationLost: true });
+}, 120_000);
+
+test("a thread has lost its conversation if a holder that does not store it has answered in between", async () => {
+  const { writePersona } = await withModel(reciting);
+  writePersona("mixed", "role: mixed");
+  space.writePersona("plain", "agent: scripted", "role: mixed");
+  const askOnly = async (persona: string, text: string) => {
+    await space.agents.spawn({ persona, name: text });
+    const result = await ask("mixed", text, "t");
+    await space.json("despawn", text);
+    return result.conversationLost;
+  };
+  const lost = [await askOnly("mixed", "one"), await askOnly("mixed", "two"), await askOnly("plain", "three")];
+  expect([...lost, await askOnly("mixed", "four")]).toEqual([false, false, true, true]);
 }, 120_000);
 
 test("a fallback continues the thread when the quota ends", async () => {

@@ -20,7 +20,7 @@ export function playA2aAgent(model: Model, holder: Holder) {
     bus.publish(AgentEvent.statusUpdate({ taskId, contextId, status: working }));
     const { promise: interrupted, resolve } = Promise.withResolvers<void>();
     interrupts.set(taskId, resolve);
-    const means = { conversation: contextId, interrupted };
+    const means = { conversation: contextId, interrupted, requester: userMessage.metadata["ai.cotal.requester"] };
     const ending = await handle(model, holder, userMessage.parts[0].content.value, means);
     if (ending === undefined) return;
     const parts = [{ content: { $case: "text", value: ending.text }, filename: "", mediaType: "" }];

@@ -14,6 +14,8 @@ export type Means = {
   /** Returns undefined if the peer's reply will start another turn, which must then call `resume`. */
   readonly ask?: (to: Target, text: string, tool: Tool, resume: Resume) => Promise<PeerResult | undefined>;
   readonly handOver?: (to: Target, text: string) => Promise<unknown>;
+  /** Set by the holders that the test can see it at. */
+  readonly requester?: { id: string; thread?: string };
   readonly asksOnlyRoles?: boolean;
   readonly log?: (text: string) => Promise<unknown>;
 };
@@ -28,6 +30,7 @@ const WORK_MS = 40;
 export async function handle(model: Model, holder: Holder, text: string, means: Means): Promise<Ending | undefined> {
   const item = model.itemIn(text);
   const visit = model.addVisit(item, holder, means.conversation);
+  if ("requester" in means) checkRequester(model, item, means.requester);
   const log = () => ((item.parent ?? item).isErased ? undefined : means.log?.(text));
   const isInterruptedBefore = (wait: Promise<void>) =>
     Promise.race([wait, means.interrupted?.then(() => true) ?? wait]);
@@ -46,6 +49,15 @@ export async function handle(model: Model, holder: Holder, text: string, means: 
   if (plan.action === "askCustomer") return conclude(item, visit, "which order?", "needs-input");
   if (plan.action === "answer" || means.ask === undefined) return conclude(item, visit, "done");
   return involvePeer(model, item, visit, means);
+}
+
+/** Rule 8. A request without a thread has its own id there, which its caller may not know yet. */
+function checkRequester(model: Model, item: Item, requester: Means["requester"]): void {
+  const { caller, thread, isErased } = item.parent ?? item;
+  const hasThread =
+    isErased || (thread === undefined ? requester?.thread?.startsWith("req_") : requester?.thread === thread);
+  if (requester?.id !== caller.session.me.id || !hasThread)
+    model.report(8, "a holder gets a wrong requester", `${item.marker}: ${JSON.stringify(requester)}`);
 }
 
 function conclude(item: Item, visit: Visit, remark: string, state: Ending["state"] = "answered"): Ending {

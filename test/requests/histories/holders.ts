@@ -62,8 +62,7 @@ export class Holders {
     const session = await this.#space.connect(holder.name, model.roleName(holder.role));
     this.#sessions.set(holder, session);
     holder.state = "online";
-    if (holder.kind === "sdk")
-      session.onRequest(({ text, conversation, ask }) => this.#handleAsProgram(holder, { text, conversation, ask }));
+    if (holder.kind === "sdk") session.onRequest((request) => this.#handleAsProgram(holder, request));
     else session.onItem((item) => this.#handleItem(holder, session, item));
   }
 
@@ -150,10 +149,11 @@ export class Holders {
   #serveProgram(holder: Holder) {
     return (socket: Socket) => {
       const program = openPeer(socket, socket, {
-        handle: ({ id, text, conversation }) =>
+        handle: ({ id, text, conversation, requester }) =>
           this.#handleAsProgram(holder, {
             text,
             conversation,
+            requester,
             ask: (to, question) => program.request("ask", { id, to, text: question }),
             log: (line) => program.request("log", { text: line }),
           }),
@@ -162,9 +162,9 @@ export class Holders {
   }
 
   /** The program stores its conversations under the SDK's key, so they last as long as its actor. */
-  #handleAsProgram(holder: Holder, { text, conversation, ask, log = null }) {
+  #handleAsProgram(holder: Holder, { text, conversation, requester, ask, log = null }) {
     const means = { conversation: this.#keyOf(holder, conversation), ask: (to, question) => ask(to, question), log };
-    return handle(this.#model, holder, text, means);
+    return handle(this.#model, holder, text, { ...means, requester });
   }
 
   #keyOf(holder: Holder, conversation: string): string {
@@ -194,6 +194,7 @@ export class Holders {
     const send = (to, text) => session.request(to, text, { parent: message, idempotencyKey: message.id });
     const means = {
       conversation: this.#keyOf(holder, terms.conversation),
+      requester: work.requester,
       handOver: send,
       ask: async (to, text) => (await send(to, text)).result(),
     };

@@ -11,8 +11,8 @@ export async function runHolder({ connect, managedAgent }, socketPath: string): 
     log: ({ text }) => (console.log(text), {}),
   });
   session.onRequest((request) => {
-    const { id, text, conversation } = request;
+    const { id, text, conversation, requester } = request;
     requests.set(id, request);
-    return test.request("handle", { id, text, conversation });
+    return test.request("handle", { id, text, conversation, requester });
   });
 }

@@ -1,4 +1,4 @@
-/** Checks the seven rules of a request against what a history has observed. Their numbers are those of the feature's README. */
+/** Checks the rules of a request against what a history has observed. Their numbers are those of the feature's README. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { FAILURE, isHandedOver } from "./behaviour.ts";
 import type { History } from "./history.ts";
