@@ -1,4 +1,4 @@
-/** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A and MCP clients. */
+/** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A, MCP and chat clients. */
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
@@ -18,7 +18,7 @@ import { oneLine, tableWithHeader } from "../core/output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 import { budgetOption } from "../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../workflows/run/program-file.ts";
-import { A2A_PATH, MCP_PATH } from "../../shared/a2a/contract/server.ts";
+import { A2A_PATH, CHAT_PATH, MCP_PATH } from "../../shared/a2a/contract/server.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
 import { isHeld, signInTarget } from "../webhooks/files.ts";
 import { mistakesOf } from "./doctor.ts";
@@ -37,6 +37,7 @@ type PublishOptions = LanguageOption & {
   readonly rate: number;
   readonly maxOpen?: number;
   readonly mcp?: boolean;
+  readonly chat?: boolean;
   readonly fullSecrets?: boolean;
   readonly local?: boolean;
 };
@@ -68,6 +69,12 @@ export function registerPublish(agent: Command): void {
       wholeNumber("--max-open", 1, DEFAULT_OPEN_CALLS.perCaller),
     )
     .option("--mcp", "also serve it to MCP clients, with the same callers and limits")
+    .addOption(
+      new Option("--chat", "also serve it as a model to OpenAI's clients and chat front ends").conflicts([
+        "workflow",
+        "local",
+      ]),
+    )
     .option(
       "--full-secrets",
       "also accept secrets made without --a2a-only, with which a caller can use the whole space",
@@ -119,10 +126,11 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   if (to === undefined) return Exit.Refused;
   const callers: string[] = [];
   for (const who of options.caller) callers.push(await addressOf(target, who));
+  const { mcp, chat } = options;
   const description = options.description || name;
   const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
   const access = { callers, onlyRestrictedSecrets: options.fullSecrets !== true };
-  const publication = { name, description, to, ...access, ...limits, mcp: options.mcp, publishedAt: Date.now() };
+  const publication = { name, description, to, ...access, ...limits, mcp, chat, publishedAt: Date.now() };
   const { storedIn, failure } = await savePublication(target, publication, options.local === true);
   if (failure !== undefined)
     out.note(oneLine(`Warning: the space's own publications are unchanged: ${failure.message}.`));
@@ -148,9 +156,11 @@ async function awaitServer(
 
 /** Says "Published" only if something serves it. */
 async function printPublished(target: Target, located: Located, out: Output): Promise<void> {
-  const { name, to, mcp } = located.publication;
+  const { name, to, mcp, chat } = located.publication;
   const { url, reason } = await awaitServer(target, located);
   const item = itemOf(target, located, url);
+  if (url !== undefined && chat === true)
+    out.note(`For chat clients, the base URL is ${url}${CHAT_PATH}, and the model is ${name}.`);
   if (url !== undefined && mcp === true) {
     await waitUntilServedOverMcp(target, name);
     out.item(item, oneLine(`Published the ${describe(to)} at ${url}, and for MCP clients at ${url}${MCP_PATH}.`));
@@ -192,19 +202,23 @@ function itemOf(target: Target, { publication: { to, ...fields }, storedIn }: Lo
   const recipient = "start" in to ? { workflow: to.start.name, checkpoints: to.checkpoints } : to;
   const isServed = url !== undefined || hasListener(target);
   const mcpUrl = fields.mcp === true && url !== undefined ? url + MCP_PATH : undefined;
+  const chatUrl = fields.chat === true && url !== undefined ? url + CHAT_PATH : undefined;
   const path = A2A_PATH + fields.name;
-  return { kind: "publication", ...fields, ...recipient, path, storedIn, url, mcpUrl, isServed };
+  return { kind: "publication", ...fields, ...recipient, path, storedIn, url, mcpUrl, chatUrl, isServed };
 }
 
 async function list({ out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const { located, baseUrl, serverFailure, failure } = await listAllPublications(target);
   const rows = located.map((entry) => {
-    const { name, to, callers, mcp } = entry.publication;
+    const { name, to, callers, mcp, chat } = entry.publication;
     const url = entry.storedIn === "space" && baseUrl !== undefined ? baseUrl + name : undefined;
     out.item(itemOf(target, entry, url));
     const servedAt = url ?? (hasListener(target) ? "the triggers' listener" : "not served");
-    return [name, describe(to), callers.join(","), mcp === true ? `${servedAt} (with MCP)` : servedAt].map(oneLine);
+    const others = [...(mcp === true ? ["MCP"] : []), ...(chat === true ? ["chat"] : [])].join(" and ");
+    return [name, describe(to), callers.join(","), others === "" ? servedAt : `${servedAt} (with ${others})`].map(
+      oneLine,
+    );
   });
   out.lines(...tableWithHeader(["name", "publishes", "callers", "at"], rows));
   if (serverFailure !== undefined && !hasListener(target)) out.note(oneLine(`Warning: ${withAdvice(serverFailure)}.`));

@@ -1,5 +1,5 @@
 /**
- * Passes A2A and MCP calls to a service's containers, and moves a call to another one when its container stops or crashes. That
+ * Passes a publication's calls to a service's containers, and moves a call to another one when its container stops or crashes. That
  * is safe because a task is stored in the space, and a repeated message starts nothing.
  *
  * Invariants
@@ -77,13 +77,15 @@ export function relayA2a(connect: () => Socket): RequestListener {
       mayHaveRun: false,
     };
     const isChunked = request.headers["transfer-encoding"] !== undefined;
-    const size = isChunked ? MAX_BODY_BYTES : Number(request.headers["content-length"] ?? 0);
+    let size = isChunked ? MAX_BODY_BYTES : Number(request.headers["content-length"] ?? 0);
     if (size > MAX_BODY_BYTES || heldBytes + size > MAX_HELD_BYTES) return relay({ ...call, body: undefined });
     heldBytes += size;
     try {
       const body = await readBody(request, MAX_BODY_BYTES);
-      if (Buffer.isBuffer(body)) await relay({ ...call, body });
-      else response.writeHead(body === "too-large" ? 413 : 400).end();
+      if (!Buffer.isBuffer(body)) return void response.writeHead(body === "too-large" ? 413 : 400).end();
+      heldBytes -= size - body.length;
+      size = body.length;
+      await relay({ ...call, body });
     } finally {
       heldBytes -= size;
     }
@@ -107,7 +109,9 @@ async function relay(call: Call): Promise<void> {
   if (outcome === "done") return;
   if (response.headersSent) return void response.destroy();
   const recovery = `, with the same messageId, or over MCP with its key or else the key ${call.id}`;
-  const reply = { result: "failed", message: UNAVAILABLE + (call.mayHaveRun ? recovery : "") };
+  const message = UNAVAILABLE + (call.mayHaveRun ? recovery : "");
+  // Chat clients read `error`.
+  const reply = { result: "failed", message, error: { message: UNAVAILABLE, type: "server_error" } };
   response.writeHead(503, { "content-type": "application/json", "retry-after": "5" }).end(JSON.stringify(reply));
 }
 

@@ -1,4 +1,5 @@
 /** Opens one space: adds its publications to the server, checks what their calls depend on, and answers the operator. */
+import { linkChat } from "../../shared/a2a/client.ts";
 import { A2A_CLUSTER } from "../../shared/a2a/contract/server.ts";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { daemonCalls } from "../../shared/daemon/calls.ts";
@@ -48,7 +49,8 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
   const { server, sites } = options;
   const telemetry = options.telemetry.ofSpace(space);
   const instance = await joinWithoutKeys(scope, "a2a");
-  const publications = storedPublications(daemonCalls(instance.front, space, instance.me));
+  const call = daemonCalls(instance.front, space, instance.me);
+  const publications = storedPublications(call);
   await waitFor(scope, DELIVERY_WAIT, publications.read);
 
   const exchange = exchangeAddress(scope, options.settings);
@@ -56,6 +58,7 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
   sites.set(space, {
     ...telemetry,
     find: publications.find,
+    chatLinks: (args) => linkChat(call, args),
     withSession: shareSessions(signIn, publications.callerKey),
     limits: new CallLimits(scope, telemetry.onOpenCalls),
   });

@@ -3,7 +3,7 @@ import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, leaseGrant, spaceNames } from "../core/contract/names.ts";
 import { Account, type HolderScope, type Row, inbox, pub } from "../core/contract/permission-row.ts";
 import { callerRows } from "../endpoints/permissions.ts";
-import { ALL_CALLER_SECRETS, ALL_PUBLICATIONS, CALLER_KEY } from "./rows.ts";
+import { ALL_CALLER_SECRETS, ALL_CHATS, ALL_PUBLICATIONS, CALLER_KEY } from "./rows.ts";
 
 const { Store: store } = Account;
 
@@ -25,5 +25,6 @@ export function publicationStoreRows({ space }: HolderScope): Row[] {
     pub(store, kvKey(records, ALL_PUBLICATIONS), "what the space publishes over A2A"),
     pub(store, kvKey(records, CALLER_KEY), "the key of A2A callers' restricted secrets"),
     pub(store, kvKey(records, ALL_CALLER_SECRETS), "which secrets are restricted"),
+    pub(store, kvKey(records, ALL_CHATS), "the threads of chat clients"),
   ];
 }

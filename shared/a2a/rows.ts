@@ -23,3 +23,19 @@ export type CallerSecretRow = z.infer<typeof CallerSecretRow>;
 
 export const callerSecretKey = (fingerprint: string): string => recordKey("a2asecret", { id: fingerprint });
 export const ALL_CALLER_SECRETS = recordFilter("a2asecret");
+
+/** One conversation of a chat client. It has no text, and a TTL. A backup does not need it, because the client has the history. */
+export const ChatRow = z.looseObject({
+  v: z.literal(1),
+  messageId: z.string(),
+  /** The next fields are set only if the conversation ends with an answer. */
+  contextId: z.string().optional(),
+  /** The id of the message that has continued it. */
+  continuedBy: z.string().optional(),
+  /** Set if another thread has had the same words. */
+  isAmbiguous: z.boolean().optional(),
+});
+export type ChatRow = z.infer<typeof ChatRow>;
+
+export const chatKey = (conversation: string): string => recordKey("a2achat", { id: conversation });
+export const ALL_CHATS = recordFilter("a2achat");

@@ -383,3 +383,19 @@ test("the metrics count MCP calls", async () => {
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   expect(metrics).toMatch(/^cotal_a2a_mcp_calls_total\{space="main",result="served"\} [1-9]/m);
 });
+
+test.each([
+  ["application/json", "application/json"],
+  ["*/*", "application/json"],
+  ["", "application/json"],
+  ["text/event-stream", "text/event-stream"],
+])("a client that accepts %j gets %s, also with empty arguments and a long wait", async (accept, type) => {
+  const body = askBody({ text: "lenient", cancel: "", files: "", waitSeconds: 60 });
+  const reply = await postMcp(url, shop, body, { headers: { accept } });
+  expect(reply.headers.get("content-type")).toBe(type);
+  expect(await reply.text()).toMatch(type === "application/json" ? /^\{.*lenient;.*\}$/ : /^data: .*lenient;/m);
+});
+
+test("arguments that are null are like none", async () => {
+  expect(await (await postMcp(url, shop, askBody(null))).text()).toContain("the request has no content");
+});

@@ -53,6 +53,7 @@ describe("cotal up", () => {
           "principal-liveness",
           "proof",
           "publication-changes",
+          "publication-chat",
           "publication-key",
           "publication-remove",
           "publication-secret",

@@ -33,8 +33,11 @@ test("a child has its root's sender and thread, and a copy of its message has on
 
   const eve = await space.sessions.minted({ actor: "eve" });
   const claiming = item.parts.map((part) => (part.kind === "text" ? part : { ...part, requester }));
-  await eve.dm(accounts.me.id, claiming, { id: item.id });
-  expect(await requesterOfNext()).toMatchObject({ item: { id: item.id }, requester: { id: eve.me.id } });
+  await eve.dm(accounts.me.id, claiming);
+  const copy = await requesterOfNext();
+  expect(copy.requester).toEqual({ id: eve.me.id });
+  // A client without the SDK can also copy the id.
+  expect((await accounts.requests.begin({ ...copy.item, id: item.id })).requester).toEqual({ id: eve.me.id });
 
   const own = await desk.request({ agent: accounts.me.id }, "reset");
   expect((await requesterOfNext()).requester).toEqual({ id: desk.me.id, thread: own.id });

@@ -1,5 +1,5 @@
 /**
- * Serves one space's paths under `/a2a/NAME`: the card, the calls of A2A and MCP, and the answers' files.
+ * Serves one space's paths under `/a2a/NAME`: the card, the calls of A2A, MCP and chat clients, and the answers' files.
  *
  * Invariant: a body is parsed only after the space has accepted its caller's secret.
  */
@@ -11,12 +11,15 @@ import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
 import type { Hold } from "../../../shared/core/async/byte-budget.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { isRestrictedSecret } from "../../../shared/a2a/restricted-secret.ts";
-import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { isLoopback } from "../../../shared/core/http/proxy.ts";
 import { OVERLOADED, holdBody } from "../../../shared/daemon/http/body.ts";
 import { type WithSession, parseBearer } from "../sessions.ts";
+import type { ChatLinks } from "../chat/conversation.ts";
+import { answerChatCall, sendModels } from "../chat/http.ts";
+import { errorBodyOf } from "../chat/reply.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { ignoreNotFound } from "../tasks/task-store.ts";
 import { findSnapshot } from "../tasks/tasks.ts";
@@ -40,6 +43,8 @@ export type Site = {
   readonly find: (name: string) => Promise<Publication | undefined>;
   readonly withSession: WithSession;
   readonly limits: CallLimits;
+  /** Only the A2A server has it. */
+  readonly chatLinks?: ChatLinks;
   readonly onResult: (result: CallResult) => void;
   /** Is called for an MCP call, besides `onResult`. */
   readonly onMcpResult?: (result: CallResult) => void;
@@ -59,7 +64,7 @@ export type HttpCall = {
 };
 
 const ROUTE =
-  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?))$/;
+  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?)|\/v1\/(?<chat>models|chat\/completions)\/?)$/;
 
 const FULL_SECRET =
   "this secret is a full credential for the space, which a caller must not have; " +
@@ -70,7 +75,8 @@ const pathOf = ({ request, basePath }: HttpCall): Partial<Record<string, string>
   ROUTE.exec(request.url?.split("?")[0]?.slice(basePath.length) ?? "")?.groups ?? {};
 
 function methodsOf(call: HttpCall): string[] {
-  const { card, file, mcp } = pathOf(call);
+  const { card, file, mcp, chat } = pathOf(call);
+  if (chat !== undefined) return [chat === "models" ? "GET" : "POST"];
   if (mcp !== undefined) return ["POST"];
   return card === undefined && file === undefined ? ["POST", "GET"] : ["GET"];
 }
@@ -91,9 +97,8 @@ function report(site: Site, call: HttpCall, result: CallResult): void {
 async function serveHeld(site: Site, call: HttpCall, hold: Hold): Promise<void> {
   const { request, response } = call;
   const body = await CallBody.read(request, hold);
-  if (body === "too-large")
-    return sendJson(response, 413, { result: body, message: `the body is over ${MAX_BODY_BYTES} bytes` });
-  if (body === "incomplete") return sendJson(response, 400, { result: "invalid", message: "the body is incomplete" });
+  if (body === "too-large") return sendRefusal(response, 413, body, `the body is over ${MAX_BODY_BYTES} bytes`);
+  if (body === "incomplete") return sendRefusal(response, 400, "invalid", "the body is incomplete");
 
   const result = await route(site, call, body).catch((thrown: unknown) => {
     const { code } = toCotalError(thrown);
@@ -110,11 +115,14 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
   const { request, response, basePath, publicUrl, stopping } = call;
   const { limits } = site;
   const { headers } = request;
-  const { name = "", legacy, task = "", file, mcp } = pathOf(call);
+  const { name = "", legacy, task = "", file, mcp, chat } = pathOf(call);
   const publication = ID_TOKEN.test(name) ? await site.find(name) : undefined;
   if (publication === undefined) return refuse(response, "not-found", "nothing is published here");
   if (mcp !== undefined && publication.mcp !== true)
     return refuse(response, "not-found", "this is published only over A2A; its operator can add --mcp");
+  const chatLinks = chat !== undefined && publication.chat === true ? site.chatLinks : undefined;
+  if (chat !== undefined && chatLinks === undefined)
+    return refuse(response, "not-found", "this is not published as a model; the space's operator can add --chat");
   if (mcp !== undefined && !isAllowedOrigin(headers.origin, publicUrl))
     return refuse(response, "wrong-origin", "web pages of that origin may not call this server");
   const methods = methodsOf(call);
@@ -122,7 +130,7 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
     return refuse(response, "wrong-method", `use ${methods.join(" or ")}`, { allow: methods.join(", ") });
   const url = `${rootUrlOf(headers, publicUrl)}${basePath}${name}`;
   // Go's resolver takes an address with a path for that of the card.
-  if (request.method === "GET" && file === undefined)
+  if (request.method === "GET" && file === undefined && chat === undefined)
     return sendCard(request, response, publication, (legacy === undefined ? cardOf : legacyCardOf)(publication, url));
 
   const bearer = parseBearer(headers.authorization);
@@ -144,12 +152,16 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
       const context = { session, publication, url, signal, admitMessage, isResumed, trace: traceHeadersOf(headers) };
       if (file !== undefined) return await sendFile(context, response, task, file);
       let result: CallResult = "served";
-      // Imported on demand, so that a server without MCP callers does not load the SDK.
-      const answer = mcp === undefined ? answerCall : (await import("../mcp/http.ts")).answerMcpCall;
-      await answer(context, { request, body, response }, (thrown) => {
+      const onFailure = (thrown: unknown): void => {
         result = "failed";
         site.onFailure(thrown);
-      });
+      };
+      const received = { request, body, response };
+      if (chat === "models") sendModels(response, publication);
+      else if (chatLinks !== undefined) await answerChatCall(context, chatLinks, received, onFailure);
+      // Imported on demand, so that a server without MCP callers does not load the SDK.
+      else if (mcp !== undefined) await (await import("../mcp/http.ts")).answerMcpCall(context, received, onFailure);
+      else await answerCall(context, received, onFailure);
       return result;
     } finally {
       releaseMessage?.();
@@ -184,8 +196,19 @@ export function refuse(
   headers?: OutgoingHttpHeaders,
 ): CallResult {
   if (response.headersSent) response.destroy();
-  else sendJson(response, STATUSES[result], { result, message }, headers);
+  else sendRefusal(response, STATUSES[result], result, message, headers);
   return result;
+}
+
+function sendRefusal(
+  response: ServerResponse,
+  status: number,
+  result: string,
+  message: string,
+  headers?: OutgoingHttpHeaders,
+): void {
+  const isForChat = /\/a2a\/[^/]+\/v1\//.test(response.req.url ?? "");
+  sendJson(response, status, isForChat ? errorBodyOf({ status, code: result, message }) : { result, message }, headers);
 }
 
 const refuseToken = (
@@ -237,6 +260,11 @@ async function sendFile(
     return refuse(response, "not-found", "you have no such file, or it is no longer stored");
   response.writeHead(200, { "content-type": "application/octet-stream", "x-content-type-options": "nosniff" });
   if (first.done !== true) response.write(first.value);
-  await pipeline({ [Symbol.asyncIterator]: () => chunks }, response);
+  try {
+    await pipeline({ [Symbol.asyncIterator]: () => chunks }, response);
+  } catch (thrown) {
+    // A client may stop its download, which also aborts the signal.
+    if (thrown !== signal.reason && systemCode(thrown) !== "ERR_STREAM_PREMATURE_CLOSE") throw thrown;
+  }
   return "served";
 }

@@ -41,7 +41,11 @@ const Envelope = z.object({
 
 /** Python's HTTP client gives up after five silent seconds. */
 export const HEARTBEAT_MS = 2000;
-const EVENT_HEADERS = { "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no" };
+export const EVENT_HEADERS = {
+  "content-type": "text/event-stream",
+  "cache-control": "no-store",
+  "x-accel-buffering": "no",
+};
 const VERSION_HEADER = "a2a-version";
 const JSON_TYPE = /^application\/(?:a2a\+)?json\s*(?:;|$)/i;
 const REPEAT = "repeat it, with the same messageId if it has one";
@@ -147,7 +151,7 @@ export async function answerCall(
   }
 }
 
-const eventOf = (value: unknown): string => `data: ${JSON.stringify(value)}\n\n`;
+export const eventOf = (value: unknown): string => `data: ${JSON.stringify(value)}\n\n`;
 
 /** The headers wait for the first event, so that a refusal is an ordinary reply. */
 async function sendEvents(

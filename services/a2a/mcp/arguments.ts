@@ -2,6 +2,7 @@
 import { Message, Part, Role } from "@a2a-js/sdk";
 import { z } from "zod";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { JsonText, parseJsonText } from "../../../shared/mcp/json-argument.ts";
 import { nullAsAbsent } from "../../../shared/mcp/null-arguments.ts";
@@ -25,7 +26,7 @@ const COMMON_FIELDS = {
   id: z.string().optional().describe("From an earlier result. Without text, waits for that request's answer."),
   cancel: z.boolean().optional().describe("With id: cancels the request"),
   key: Name.optional().describe("For programs that retry: a repeat with the same key asks nothing again"),
-  waitSeconds: z.number().min(0).max(MAX_WAIT_SECONDS).optional().describe(`Default: ${MAX_WAIT_SECONDS}`),
+  waitSeconds: z.number().min(0).optional().describe(`Default and longest: ${MAX_WAIT_SECONDS}`),
 };
 
 const AgentArguments = z.strictObject({
@@ -43,7 +44,11 @@ const WorkflowArguments = z.strictObject({
 export type Arguments = z.output<typeof AgentArguments> & z.output<typeof WorkflowArguments>;
 
 export const argumentsOf = ({ to }: Publication): z.ZodType<Arguments> =>
-  nullAsAbsent<Arguments>("start" in to ? WorkflowArguments : AgentArguments);
+  z.preprocess(withoutEmptyTexts, nullAsAbsent<Arguments>("start" in to ? WorkflowArguments : AgentArguments));
+
+/** Models also give `""` for arguments of other types. */
+const withoutEmptyTexts = (args: unknown): unknown =>
+  isObject(args) ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== "")) : args;
 
 export type Operation =
   | { readonly kind: "send"; readonly message: Message }

@@ -51,7 +51,7 @@ export async function ask(context: CallContext, args: Arguments, call: ToolCall)
       ? acceptMessage(context, operation.message, { willFollow: args.waitSeconds !== 0 })
       : readSnapshot(context, operation.id));
     recovery = `do not ask again, but call with only the id ${first.task.id}`;
-    const until = call.startedAt + (args.waitSeconds ?? MAX_WAIT_SECONDS) * 1000;
+    const until = call.startedAt + Math.min(args.waitSeconds ?? Infinity, MAX_WAIT_SECONDS) * 1000;
     return await resultOf(context, await follow(context, first, until, call));
   } catch (thrown) {
     const refusal = refusalOf(thrown);

@@ -15,7 +15,7 @@ import { z } from "zod";
 import { MCP_PATH, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { systemCode } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
+import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import { type Call, HEARTBEAT_MS, sendJson } from "../json-rpc/answer.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { ask } from "./ask.ts";
@@ -23,6 +23,7 @@ import { serverOf } from "./server.ts";
 
 /** The tools never change during a call, so a subscription would only use up one of the caller's open calls. */
 const HANDLER_OPTIONS = { responseMode: "sse", keepAliveMs: HEARTBEAT_MS, maxSubscriptions: 0 } as const;
+const EVENT_STREAM = "text/event-stream";
 
 /** A call that did not come through the proxy is never repeated. */
 const RelayHeaders = z.object({
@@ -54,7 +55,10 @@ export async function answerMcpCall(
   });
   const handler = createMcpHandler(() => server, HANDLER_OPTIONS);
   try {
-    await sendReply(response, await handler.fetch(webRequestOf(request.headers), { parsedBody }));
+    const reply = await handler.fetch(webRequestOf(request.headers), { parsedBody: withoutNullArguments(parsedBody) });
+    const isConverted =
+      reply.headers.get("content-type") === EVENT_STREAM && !request.headers.accept?.includes(EVENT_STREAM);
+    await (isConverted ? sendLastEvent(response, reply) : sendReply(response, reply));
   } finally {
     await running;
     await handler.close();
@@ -68,9 +72,23 @@ function sendError(response: ServerResponse, code: number, message: string): voi
 /** The SDK gets only the headers that it reads, and so never the token. It does not read the URL. */
 function webRequestOf(all: IncomingHttpHeaders): Request {
   const headers = Object.entries(all)
-    .filter(([name]) => name === "accept" || name === "content-type" || name.startsWith("mcp-"))
+    .filter(([name]) => name === "content-type" || name.startsWith("mcp-"))
     .map(([name, value]): [string, string] => [name, String(value)]);
+  headers.push(["accept", `application/json, ${EVENT_STREAM}`]);
   return new Request(`http://localhost${MCP_PATH}`, { method: "POST", headers });
+}
+
+function withoutNullArguments(message: unknown): unknown {
+  const params = isObject(message) ? message["params"] : undefined;
+  if (!isObject(message) || !isObject(params) || params["arguments"] !== null) return message;
+  return { ...message, params: { ...params, arguments: {} } };
+}
+
+/** For a client that has not asked for a stream. Earlier events only report progress. */
+async function sendLastEvent(response: ServerResponse, reply: Response): Promise<void> {
+  const last = (await reply.text()).split("\n").findLast((line) => line.startsWith("data: "));
+  if (last === undefined) return void response.writeHead(503).end();
+  response.writeHead(reply.status, { "content-type": "application/json" }).end(last.slice("data: ".length));
 }
 
 async function sendReply(response: ServerResponse, { status, headers, body }: Response): Promise<void> {

@@ -50,7 +50,8 @@ export async function resultOf(context: CallContext, snapshot: Snapshot): Promis
   const summary = {
     ...headerOf(snapshot),
     text: textsIn(parts).join("\n"),
-    data: values.length > 1 ? values : values[0],
+    data: values.length > 1 ? undefined : values[0],
+    dataParts: values.length > 1 ? values : undefined,
     files: files.length > 0 ? files.map(({ filename }) => filename) : undefined,
     conversationLost: conversationLost || undefined,
     conversationShortened,

@@ -19,7 +19,7 @@ const RESTING_RUN_POLL_MS = 60_000;
 /** `text` is what the caller has of the answer. `result` is set if the request has ended. */
 type Draft = { readonly text: string; readonly result?: RequestStatus };
 
-function openRequestOf({ session }: CallContext, { task, progress, sent }: Snapshot): SentRequest | undefined {
+export function openRequestOf({ session }: CallContext, { task, progress, sent }: Snapshot): SentRequest | undefined {
   if (!("requestId" in task.work) || !isInProgress(progress.state)) return undefined;
   return sent ?? session.requests.get(task.work.requestId);
 }

@@ -1,4 +1,5 @@
 /** The state of a task, in one form for requests and runs. */
+import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import type { SentRequest } from "../../../shared/requests/client/types.ts";
 import type { A2aTaskState, StoredA2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { AnswerPart } from "../../../shared/requests/contract/answer-parts.ts";
@@ -20,6 +21,7 @@ export type Progress = {
   readonly files?: readonly ArtifactPart[];
   /** If set, they are the content, in place of the three fields above. */
   readonly parts?: readonly AnswerPart[] | undefined;
+  readonly usage?: RequestUsage | undefined;
   readonly conversationLost?: boolean;
   readonly conversationShortened?: boolean | undefined;
   /** Set if no host is working on the run. Its state then changes only together with its row. */

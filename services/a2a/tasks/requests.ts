@@ -74,6 +74,7 @@ export function progressOfRequest(task: A2aTask, status: RequestStatus): Progres
     state: TASK_STATE_OF_REQUEST[state],
     at,
     text: status.text,
+    usage: status.usage,
     value,
     files,
     parts,

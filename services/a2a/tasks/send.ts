@@ -33,7 +33,11 @@ const MAX_PARTS = 32;
 /** How deep a message of the history is nested in the command that stores it. */
 const HISTORY_DEPTH = 4;
 
-const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 32);
+export const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 32);
+
+/** The key of a task's first message is the task's id. */
+export const messageKeyOf = ({ session, publication }: CallContext, messageId: string, taskId = ""): string =>
+  shortDigest([dotForm(session.me.principal), publication.name, taskId, messageId]);
 
 /** With `willFollow`, a new task is returned as submitted without a read, because the caller goes on to wait for its state. */
 export async function acceptMessage(
@@ -44,7 +48,7 @@ export async function acceptMessage(
   const message = given && { ...given, parts: given.parts.map(wellFormedPart) };
   assertValid(message);
   const { messageId, taskId, parts } = message;
-  const key = shortDigest([dotForm(context.session.me.principal), context.publication.name, taskId, messageId]);
+  const key = messageKeyOf(context, messageId, taskId);
   const entry = { key, digest: shortDigest(parts.map((part) => Part.toJSON(part))), isDelivered: true };
   if (taskId !== "") {
     await continueTask(context, { message, entry });

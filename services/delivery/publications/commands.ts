@@ -25,6 +25,7 @@ import {
 import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/serve.ts";
+import { handleChat } from "./chat.ts";
 
 /** A page ends with the row that exceeds this. A row has at most 256 KiB. */
 const PAGE_BYTES = 128 * 1024;
@@ -46,6 +47,7 @@ export function publicationHandlers(records: Bucket, onChange: () => Promise<voi
     "publication-remove": async ({ name }) => ({ existed: await replace(name, undefined) }),
     "publication-changes": ({ after }) => readChanges(records, after),
     "publication-key": async () => ({ key: await readOrCreateKey(records) }),
+    "publication-chat": (args) => handleChat(records, args),
     "publication-secret": async ({ fingerprint }) => {
       const row: CallerSecretRow = { v: 1, fingerprint };
       await records.tryCreate(callerSecretKey(fingerprint), row);

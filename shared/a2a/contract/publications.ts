@@ -5,6 +5,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestTarget } from "../../requests/contract/requests.ts";
+import { ChatAnswer, ChatArgs } from "./chat.ts";
 
 const MAX_TEAM_LENGTH = 256;
 
@@ -28,6 +29,8 @@ export const Publication = z.object({
   maxOpenMessages: z.number().optional(),
   /** Set if it is also an MCP server. */
   mcp: unlisted(z.boolean()),
+  /** Set if it is also a model for chat clients. */
+  chat: unlisted(z.boolean()),
   /** Set if it refuses a secret that is its actor's full credential. */
   onlyRestrictedSecrets: unlisted(z.boolean()),
   publishedAt: z.number(),
@@ -51,7 +54,7 @@ export type PublicationChanges = z.infer<typeof PublicationChanges>;
 export const PUBLICATIONS_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.publications.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     write("publication-set", z.strictObject({ publication: Publication }), z.object({ isNew: z.boolean() }), {
       callers: ["operator"],
@@ -69,5 +72,6 @@ export const PUBLICATIONS_CLUSTER = defineBuiltinCluster({
     write("publication-secret", z.strictObject({ fingerprint: z.string().regex(ID_TOKEN) }), z.object({}), {
       callers: ["operator"],
     }),
+    write("publication-chat", ChatArgs, ChatAnswer, { callers: ["a2a"] }),
   ],
 });

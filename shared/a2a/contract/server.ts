@@ -16,6 +16,9 @@ export const CARD_PATH = "/.well-known/agent-card.json";
 /** Follows the address of a publication that is also an MCP server. */
 export const MCP_PATH = "/mcp";
 
+/** Follows the address of a publication that is also a model. A chat client takes the two as its base URL. */
+export const CHAT_PATH = "/v1";
+
 export const MAX_BODY_BYTES = 1024 * 1024;
 
 /** Between the servers and a proxy that moves open calls from one instance to another. Every call is safe to repeat. */

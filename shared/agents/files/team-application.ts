@@ -54,6 +54,7 @@ const PublicationFields = z.object({
   rate: upTo(MAX_CALLS_PER_MINUTE).optional(),
   maxOpen: upTo(MAX_OPEN_MESSAGES).optional(),
   mcp: Flag.optional(),
+  chat: Flag.optional(),
   fullSecrets: Flag.optional(),
 });
 const Callers = PublicationFields.pick({ callers: true });
@@ -214,6 +215,7 @@ function parsePublication(source: Source, actors: readonly TeamActor[], name: st
   }
   const publication = { name, ...fields };
   if (workflow !== undefined) {
+    if (fields.chat === true) throw yaml.error([...path, "chat"], "a workflow has no conversation", "remove it");
     checkWorkflowCallers(yaml, actors, publication);
     return { ...publication, workflow: pathFrom(file, workflow) };
   }

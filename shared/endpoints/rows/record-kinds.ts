@@ -85,6 +85,8 @@ export const RECORD_KINDS = Object.freeze({
   a2akey: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A secret that was issued as a restricted one. `id` is its fingerprint. */
   a2asecret: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** Links a chat client's conversation, whose digest is `id`, to its message and thread. The row has a TTL. */
+  a2achat: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],

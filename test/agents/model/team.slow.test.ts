@@ -62,7 +62,7 @@ test("cotal init --model starts three agents, whose threads outlast a new versio
   await space.json("team", "up", file);
   await ask("lead", "Hello", "bob");
   const log = await space.json("logs", "lead");
-  expect(log).toContainEqual(expect.objectContaining({ text: "Where is order 17?", request: id }));
+  expect(log).toContainEqual(expect.objectContaining({ text: "request from cli: Where is order 17?", request: id }));
   expect(log.map(({ seq }) => seq)).toEqual(log.map((_, index) => index + 1));
   expect((await space.run("logs", "orders")).out).toMatch(/^-- req_\w+ for \w+\.cli\n.*Where is order 17/m);
 

@@ -221,6 +221,7 @@ describe("the kinds of records", () => {
       "publication id delivery daemon false",
       "a2akey id delivery daemon false",
       "a2asecret id delivery daemon false",
+      "a2achat id delivery daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
       "leasecall endpoint.pool.uid.id provisioner daemon false",

@@ -16,7 +16,7 @@ export function a2aServer(who: Who): Expected[] {
           `cotal.${s}.ep.reply.a2a.${uid}.${epoch}.*.*.*.*`,
           `cotal.${s}.ep.v1.reply.a2a.${uid}.${epoch}.*.*.*.*.*`,
         ),
-        ...callsOf("delivery", who, "publication-changes", "publication-key"),
+        ...callsOf("delivery", who, "publication-changes", "publication-key", "publication-chat"),
       ],
       deny: callerDeny(who),
       mustNot: [

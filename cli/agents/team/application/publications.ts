@@ -97,6 +97,7 @@ function toPublication({ owner }: ApplicationContext, entry: TeamPublication, wo
     callsPerMinute: rate,
     maxOpenMessages: entry.maxOpen,
     mcp: entry.mcp || undefined,
+    chat: entry.chat || undefined,
     onlyRestrictedSecrets: entry.fullSecrets !== true,
     publishedAt: Date.now(),
   };
