@@ -1,4 +1,5 @@
 /** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A, MCP and chat clients. */
+import { providerOf } from "../../shared/a2a/provider.ts";
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
@@ -27,7 +28,12 @@ import { waitUntilServed, waitUntilServedOverMcp } from "./publication-store.ts"
 import { type Located, dropPublication, listAllPublications, savePublication } from "./publications.ts";
 
 type PublishOptions = LanguageOption & {
-  readonly caller: string[];
+  readonly caller?: string[];
+  readonly trust?: string[];
+  readonly issuer?: string;
+  readonly audience?: string;
+  readonly allow?: string[];
+  readonly nameClaim?: string;
   readonly agent?: string;
   readonly role?: string;
   readonly workflow?: string;
@@ -45,11 +51,25 @@ type PublishOptions = LanguageOption & {
 export const DEFAULT_CALLS_PER_MINUTE = 120;
 const WORKFLOW_OPTIONS = ["workflow", "checkpoint", "budget", "language"];
 
+const peopleOption = (flags: string, description: string): Option =>
+  new Option(flags, description).conflicts(["workflow", "local"]);
+
 export function registerPublish(agent: Command): void {
   const command = agent
     .command("publish <name>")
     .description("Offer an agent, a role or a workflow to A2A clients as NAME, or replace that publication.")
-    .requiredOption("--caller <actors>", "who may call it, comma-separated: your actors, or OWNER.ACTOR", collectList)
+    .option("--caller <actors>", "who may call it, comma-separated: your actors, or OWNER.ACTOR", collectList)
+    .addOption(
+      peopleOption("--trust <actors>", "callers that may say which of their users is asking").argParser(collectList),
+    )
+    .addOption(peopleOption("--issuer <url>", "also admit people by an access token of this identity provider"))
+    .addOption(peopleOption("--audience <name>", "the audience that such a token must have"))
+    .addOption(
+      peopleOption("--allow <rules>", "what its claims must be, such as groups=staff, comma-separated").argParser(
+        collectList,
+      ),
+    )
+    .addOption(peopleOption("--name-claim <claim>", "the claim that names a person, such as email (default: sub)"))
     .addOption(new Option("--agent <agent>", "the agent that answers").conflicts(["role", ...WORKFLOW_OPTIONS]))
     .addOption(new Option("--role <role>", "the role whose holders answer").conflicts(WORKFLOW_OPTIONS))
     .option("--workflow <file>", "the program to run for each A2A task; a copy is stored")
@@ -120,16 +140,22 @@ async function recipientOf({
 async function publish(invocation: Invocation<PublishOptions>, name = ""): Promise<Exit> {
   const { options, out } = invocation;
   if (!ID_TOKEN.test(name)) throw new UsageError("the name must be 1 to 64 letters, digits, underscores or hyphens");
-  if (options.caller.length === 0) throw new UsageError("--caller must name an actor");
+  const { caller = [], trust = [] } = options;
+  const provider = providerOf(options);
+  if (caller.length + trust.length === 0 && provider === undefined)
+    throw new UsageError("--caller must name an actor", { next: "or admit people with --issuer" });
   const target = signInTarget(invocation, "A2A publications");
   const to = await recipientOf(invocation);
   if (to === undefined) return Exit.Refused;
-  const callers: string[] = [];
-  for (const who of options.caller) callers.push(await addressOf(target, who));
+  const addressesOf = (actors: string[]): Promise<string[]> => Promise.all(actors.map((who) => addressOf(target, who)));
+  const frontEnds = await addressesOf(trust);
+  const callers = [...new Set([...(await addressesOf(caller)), ...frontEnds])];
+  const admitsPeople = provider !== undefined || frontEnds.length > 0;
+  const people = admitsPeople ? { owner: await signedInOwner(target), provider, frontEnds } : undefined;
   const { mcp, chat } = options;
   const description = options.description || name;
   const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
-  const access = { callers, onlyRestrictedSecrets: options.fullSecrets !== true };
+  const access = { callers, people, onlyRestrictedSecrets: options.fullSecrets !== true };
   const publication = { name, description, to, ...access, ...limits, mcp, chat, publishedAt: Date.now() };
   const { storedIn, failure } = await savePublication(target, publication, options.local === true);
   if (failure !== undefined)
@@ -211,14 +237,13 @@ async function list({ out, target: getTarget }: Invocation<object>): Promise<voi
   const target = getTarget();
   const { located, baseUrl, serverFailure, failure } = await listAllPublications(target);
   const rows = located.map((entry) => {
-    const { name, to, callers, mcp, chat } = entry.publication;
+    const { name, to, callers, people, mcp, chat } = entry.publication;
     const url = entry.storedIn === "space" && baseUrl !== undefined ? baseUrl + name : undefined;
     out.item(itemOf(target, entry, url));
     const servedAt = url ?? (hasListener(target) ? "the triggers' listener" : "not served");
+    const who = people?.provider === undefined ? callers : [...callers, `people of ${people.provider.issuer}`];
     const others = [...(mcp === true ? ["MCP"] : []), ...(chat === true ? ["chat"] : [])].join(" and ");
-    return [name, describe(to), callers.join(","), others === "" ? servedAt : `${servedAt} (with ${others})`].map(
-      oneLine,
-    );
+    return [name, describe(to), who.join(","), others === "" ? servedAt : `${servedAt} (with ${others})`].map(oneLine);
   });
   out.lines(...tableWithHeader(["name", "publishes", "callers", "at"], rows));
   if (serverFailure !== undefined && !hasListener(target)) out.note(oneLine(`Warning: ${withAdvice(serverFailure)}.`));

@@ -27,7 +27,7 @@ export function listenerSite(
 ): RequestListener {
   const calls = host.metrics.counter({
     name: `${host.metrics.prefix}a2a_calls_total`,
-    help: "Calls to publications by result: served, unauthenticated, not-found, wrong-method, wrong-origin, rate-limited or failed.",
+    help: "Calls to publications by result: served, unauthenticated, not-admitted, not-found, wrong-method, wrong-origin, rate-limited or failed.",
     labels: ["space", "result"],
   });
   calls.inc({ space: target.space, result: "failed" }, 0);

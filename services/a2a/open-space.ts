@@ -1,4 +1,7 @@
 /** Opens one space: adds its publications to the server, checks what their calls depend on, and answers the operator. */
+import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
+import { AUTH_CLUSTER } from "../../shared/identity/contract/commands.ts";
+import { withRetries } from "./tasks/context.ts";
 import { linkChat } from "../../shared/a2a/client.ts";
 import { A2A_CLUSTER } from "../../shared/a2a/contract/server.ts";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
@@ -59,7 +62,9 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
     ...telemetry,
     find: publications.find,
     chatLinks: (args) => linkChat(call, args),
-    withSession: shareSessions(signIn, publications.callerKey),
+    withSession: shareSessions(signIn, publications.callerKey, (person) =>
+      withRetries(() => callBuiltin(call, AUTH_CLUSTER, "person-enrol", person)),
+    ),
     limits: new CallLimits(scope, telemetry.onOpenCalls),
   });
   scope.onClose(() => sites.delete(space));

@@ -1,8 +1,11 @@
 /**
  * Signs callers in with their own secrets, so that the space decides what each may do.
  *
- * Invariant: calls share a session only if they present the same secret.
+ * Invariant: calls share a session only if they present the same secret, or are from the same person.
  */
+import { createHash } from "node:crypto";
+import type { PersonEnrolArgs } from "../../shared/identity/contract/person-actor.ts";
+import type { Person } from "./people.ts";
 import { actorSecretFor, isRestrictedSecret } from "../../shared/a2a/restricted-secret.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -12,7 +15,7 @@ import type { Session } from "../../shared/sdk/session/types.ts";
 export type Bearer = Principal & { readonly secret: string };
 /** Takes the actor's own secret. */
 export type SignIn = (bearer: Bearer) => Promise<Session>;
-export type WithSession = <T>(bearer: Bearer, use: (session: Session) => Promise<T>) => Promise<T>;
+export type WithSession = <T>(caller: Bearer | Person, use: (session: Session) => Promise<T>) => Promise<T>;
 
 type Shared = { readonly session: Promise<Session>; users: number };
 
@@ -26,15 +29,27 @@ export function parseBearer(authorization = ""): Bearer | undefined {
 }
 
 /** `callerKey` returns `undefined` where the key cannot be read. Restricted secrets are then refused. */
-export function shareSessions(signIn: SignIn, callerKey: () => Promise<string | undefined>): WithSession {
+export function shareSessions(
+  signIn: SignIn,
+  callerKey: () => Promise<string | undefined>,
+  enrol?: (args: PersonEnrolArgs) => Promise<unknown>,
+): WithSession {
   const latest = new Map<string, Shared>();
 
-  const signInWithAnySecret: SignIn = async (bearer) => {
-    if (!isRestrictedSecret(bearer.secret)) return signIn(bearer);
+  const bearerOf = async ({ owner, actor, ...person }: Person, key: string): Promise<Bearer> => {
+    // No restricted secret has a space, so none leads to this one.
+    const secret = actorSecretFor(key, `person ${owner}.${actor}`);
+    await enrol?.({ ...person, secretDigest: createHash("sha256").update(secret).digest("hex") });
+    return { owner, actor, secret };
+  };
+  const signInWithAnySecret = async (caller: Bearer | Person): Promise<Session> => {
+    if ("secret" in caller && !isRestrictedSecret(caller.secret)) return signIn(caller);
     const key = await callerKey();
-    if (key === undefined)
+    if (key === undefined || (enrol === undefined && !("secret" in caller)))
       throw notExecuted(ErrorCode.Unauthenticated, "this listener cannot check the secret", "call the A2A server");
-    const session = await signIn({ ...bearer, secret: actorSecretFor(key, bearer.secret) });
+    const session = await signIn(
+      "secret" in caller ? { ...caller, secret: actorSecretFor(key, caller.secret) } : await bearerOf(caller, key),
+    );
     // Such a caller cannot read its inbox. An acknowledged answer stays stored, and is read as its task's result.
     session.onItem(() => undefined, { role: false });
     return session;
@@ -44,7 +59,7 @@ export function shareSessions(signIn: SignIn, callerKey: () => Promise<string | 
     // The calls have already reported a failed sign-in.
     shared.session.then((session) => session.close()).catch(() => undefined);
   };
-  const open = (key: string, bearer: Bearer): Shared => {
+  const open = (key: string, bearer: Bearer | Person): Shared => {
     const shared = { session: signInWithAnySecret(bearer), users: 0 };
     const stopSharing = (): void => {
       clearTimeout(timer);

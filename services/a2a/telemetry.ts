@@ -19,7 +19,7 @@ export type A2aTelemetry = {
 export function a2aTelemetry({ log, metrics }: Pick<Context<unknown>, "log" | "metrics">): A2aTelemetry {
   const calls = metrics.counter({
     name: "cotal_a2a_calls_total",
-    help: "Calls to publications by result: served, unauthenticated, not-found, wrong-method, wrong-origin, rate-limited or failed.",
+    help: "Calls to publications by result: served, unauthenticated, not-admitted, not-found, wrong-method, wrong-origin, rate-limited or failed.",
     labels: ["space", "result"],
   });
   const mcpCalls = metrics.counter({

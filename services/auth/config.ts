@@ -18,7 +18,7 @@ import { DEFAULT_MAX_EXCHANGES } from "./edge/exchange.ts";
 import { MAX_CHAT_SLOTS } from "../../shared/identity/rows/chat-sessions.ts";
 import { DEFAULT_ALGORITHMS } from "./edge/idp.ts";
 import { TLS_SETTING } from "./edge/tls-settings.ts";
-import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
+import { DEFAULT_MAX_KEY_AGE_SECONDS } from "../../shared/identity/server/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
 import { LISTENER_SETTING, type PublicEntry, networks, publicEntries, webOrigins } from "./public-listeners.ts";

@@ -4,8 +4,8 @@
  */
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import type { EnrolPolicy } from "./authority/dependencies.ts";
-import { parseClaimRule } from "./edge/claim-rules.ts";
-import { checkAddress } from "./edge/issuer-keys.ts";
+import { parseClaimRule } from "../../shared/identity/contract/claim-rules.ts";
+import { checkAddress } from "../../shared/identity/server/issuer-keys.ts";
 import type { ListenerSettings } from "./open-listeners.ts";
 import type { AuthValues } from "./config.ts";
 
@@ -35,7 +35,7 @@ export function idpSettings(values: AuthValues): ListenerSettings["idp"] {
     algorithms: values.idpAlgorithms,
     scopes: values.idpScopes,
     clients: values.idpClients ?? [],
-    rules: values.idpRequiredClaims?.map(parseClaimRule) ?? [],
+    rules: values.idpRequiredClaims?.map((rule) => parseClaimRule(rule)) ?? [],
     // True if every user of the issuer can create actors.
     unrestricted: values.policy === "auto" && values.idpRequiredClaims === undefined,
     maxKeyAgeMs: values.idpMaxKeyAgeSeconds * 1000,

@@ -34,7 +34,7 @@ export const RequestRow = z.looseObject({
   sender: Sender,
   /** Set if a workflow run has sent the request, or its tree's root: the actor that started the run. */
   caller: Sender.optional(),
-  /** Set if it is made for someone other than its sender. Read it with `requesterOf`. */
+  /** Set unless that is just its sender and thread. Read it with `requesterOf`. */
   requester: Requester.optional(),
   to: RequestTarget,
   /** The lifecycle of the agent in `to` or `route`. A later actor of that name does not get the request. */

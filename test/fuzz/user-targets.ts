@@ -5,7 +5,7 @@ import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
 import { divideFile } from "../../coding/manager/evidence/lines/javascript/parts.ts";
 import { reportParser } from "../../coding/manager/evidence/lines/report-formats.ts";
 import { testParser } from "../../coding/manager/evidence/by-name/formats/index.ts";
-import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
+import { parseClaimRule, satisfiesRule } from "../../shared/identity/contract/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/answers/answers.ts";
 import { nextTick } from "../../shared/workflows/cron.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";

@@ -6,17 +6,20 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
-import { MAX_BODY_BYTES, RelayHeader } from "../../../shared/a2a/contract/server.ts";
+import { MAX_BODY_BYTES, MCP_PATH, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
 import type { Hold } from "../../../shared/core/async/byte-budget.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import { isRestrictedSecret } from "../../../shared/a2a/restricted-secret.ts";
 import { ErrorCode, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { isLoopback } from "../../../shared/core/http/proxy.ts";
 import { OVERLOADED, holdBody } from "../../../shared/daemon/http/body.ts";
-import { type WithSession, parseBearer } from "../sessions.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { WithSession } from "../sessions.ts";
+import type { Unidentified } from "../people.ts";
+import { UNKNOWN_CALLER, identify } from "./identify.ts";
 import type { ChatLinks } from "../chat/conversation.ts";
 import { answerChatCall, sendModels } from "../chat/http.ts";
 import { errorBodyOf } from "../chat/reply.ts";
@@ -30,6 +33,7 @@ import type { CallLimits } from "./limits.ts";
 
 const STATUSES = {
   unauthenticated: 401,
+  "not-admitted": 403,
   "not-found": 404,
   "wrong-origin": 403,
   "wrong-method": 405,
@@ -63,22 +67,19 @@ export type HttpCall = {
   readonly stopping: AbortSignal;
 };
 
+const RESOURCE_PATH = "/.well-known/oauth-protected-resource";
 const ROUTE =
-  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?)|\/v1\/(?<chat>models|chat\/completions)\/?)$/;
-
-const FULL_SECRET =
-  "this secret is a full credential for the space, which a caller must not have; " +
-  "ask the operator to replace it with cotal actor secret --a2a-only";
+  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?)|(?<resource>\/mcp\/\.well-known\/oauth-protected-resource)|\/v1\/(?<chat>models|chat\/completions)\/?)$/;
 
 /** The groups of `ROUTE`. */
 const pathOf = ({ request, basePath }: HttpCall): Partial<Record<string, string>> =>
   ROUTE.exec(request.url?.split("?")[0]?.slice(basePath.length) ?? "")?.groups ?? {};
 
 function methodsOf(call: HttpCall): string[] {
-  const { card, file, mcp, chat } = pathOf(call);
+  const { card, file, mcp, chat, resource } = pathOf(call);
   if (chat !== undefined) return [chat === "models" ? "GET" : "POST"];
   if (mcp !== undefined) return ["POST"];
-  return card === undefined && file === undefined ? ["POST", "GET"] : ["GET"];
+  return (card ?? file ?? resource) === undefined ? ["POST", "GET"] : ["GET"];
 }
 
 /** Never rejects. */
@@ -102,7 +103,8 @@ async function serveHeld(site: Site, call: HttpCall, hold: Hold): Promise<void> 
 
   const result = await route(site, call, body).catch((thrown: unknown) => {
     const { code } = toCotalError(thrown);
-    if (code === ErrorCode.Unauthenticated || code === ErrorCode.PermissionDenied) return refuseToken(response);
+    if (code === ErrorCode.Unauthenticated || code === ErrorCode.PermissionDenied)
+      return refuseCaller(response, UNKNOWN_CALLER);
     if (code === ErrorCode.ResourceExhausted)
       return refuse(response, "rate-limited", "too many sign-ins", { "retry-after": "5" });
     site.onFailure(thrown);
@@ -115,7 +117,7 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
   const { request, response, basePath, publicUrl, stopping } = call;
   const { limits } = site;
   const { headers } = request;
-  const { name = "", legacy, task = "", file, mcp, chat } = pathOf(call);
+  const { name = "", legacy, task = "", file, mcp, chat, resource } = pathOf(call);
   const publication = ID_TOKEN.test(name) ? await site.find(name) : undefined;
   if (publication === undefined) return refuse(response, "not-found", "nothing is published here");
   if (mcp !== undefined && publication.mcp !== true)
@@ -129,22 +131,21 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
   if (!methods.includes(request.method ?? ""))
     return refuse(response, "wrong-method", `use ${methods.join(" or ")}`, { allow: methods.join(", ") });
   const url = `${rootUrlOf(headers, publicUrl)}${basePath}${name}`;
+  if (resource !== undefined) return sendResourceMetadata(response, publication, url);
   // Go's resolver takes an address with a path for that of the card.
   if (request.method === "GET" && file === undefined && chat === undefined)
     return sendCard(request, response, publication, (legacy === undefined ? cardOf : legacyCardOf)(publication, url));
 
-  const bearer = parseBearer(headers.authorization);
-  if (bearer === undefined || !publication.callers.includes(dotForm(bearer))) return refuseToken(response);
+  const caller = await identify(site.withSession, publication, headers);
+  if ("refusal" in caller) return refuseCaller(response, caller, publication.people?.provider && url);
   const signal = whileOpen(response, stopping);
-  return site.withSession(bearer, async (session) => {
-    if (publication.onlyRestrictedSecrets === true && !isRestrictedSecret(bearer.secret))
-      return refuseToken(response, FULL_SECRET);
-    const refusal = limits.admit(publication, dotForm(bearer));
+  const serve = async (session: Session): Promise<CallResult> => {
+    const refusal = limits.admit(publication, dotForm(caller));
     if (refusal !== undefined)
       return refuse(response, "rate-limited", refusal.message, { "retry-after": String(refusal.retryAfter) });
     let releaseMessage: (() => void) | undefined;
     const admitMessage = (): boolean => {
-      releaseMessage = limits.admitMessage(publication, dotForm(bearer));
+      releaseMessage = limits.admitMessage(publication, dotForm(caller));
       return releaseMessage !== undefined;
     };
     try {
@@ -165,8 +166,13 @@ async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallRe
       return result;
     } finally {
       releaseMessage?.();
-      limits.release(publication, dotForm(bearer));
+      limits.release(publication, dotForm(caller));
     }
+  };
+  return site.withSession(caller, serve).catch((thrown: unknown) => {
+    // Another sign-in would not help such a person.
+    if ("secret" in caller || !isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
+    return refuse(response, "not-admitted", "the operator has revoked your access");
   });
 }
 
@@ -211,10 +217,11 @@ function sendRefusal(
   sendJson(response, status, isForChat ? errorBodyOf({ status, code: result, message }) : { result, message }, headers);
 }
 
-const refuseToken = (
-  response: ServerResponse,
-  message = "send the bearer token OWNER.ACTOR.SECRET of a listed caller",
-): CallResult => refuse(response, "unauthenticated", message, { "www-authenticate": "Bearer" });
+/** With `url`, an MCP client can find the identity provider. */
+function refuseCaller(response: ServerResponse, { refusal, message }: Unidentified, url?: string): CallResult {
+  const challenge = url === undefined ? "Bearer" : `Bearer resource_metadata="${url}${MCP_PATH}${RESOURCE_PATH}"`;
+  return refuse(response, refusal, message, refusal === "unauthenticated" ? { "www-authenticate": challenge } : {});
+}
 
 function whileOpen(response: ServerResponse, stopping: AbortSignal): AbortSignal {
   if (response.destroyed || stopping.aborted) return AbortSignal.abort();
@@ -226,6 +233,14 @@ function whileOpen(response: ServerResponse, stopping: AbortSignal): AbortSignal
   stopping.addEventListener("abort", abort);
   response.once("close", abort);
   return closed.signal;
+}
+
+/** As RFC 9728 defines it. */
+function sendResourceMetadata(response: ServerResponse, { people }: Publication, url: string): CallResult {
+  if (people?.provider === undefined) return refuse(response, "not-found", "this publication has no identity provider");
+  const metadata = { authorization_servers: [people.provider.issuer], bearer_methods_supported: ["header"] };
+  sendJson(response, 200, { resource: url + MCP_PATH, ...metadata });
+  return "served";
 }
 
 function sendCard(

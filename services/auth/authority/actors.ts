@@ -130,7 +130,7 @@ export async function grantOnce(
   if (!DERIVED_OWNER_TOKEN.test(who.owner) || deps.isReservedOwner(who.owner)) {
     throw badRequest(`${who.owner} is not a user's owner token`, "use the owner token that cotal whoami shows");
   }
-  assertNotReservedName(who);
+  if (grant.isPerson !== true) assertNotReservedName(who);
   if (grant.secretDigest === undefined ? grant.kind === "managed" : !mayHaveSecret(grant)) {
     throw badRequest(
       "a secret is required for a managed agent and not allowed for a person's own actor",

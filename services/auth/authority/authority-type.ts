@@ -110,6 +110,8 @@ export type Grant = Principal &
   ActorPermissions & {
     readonly name: string;
     readonly kind: ActorRow["kind"];
+    /** Set for a person whom a publication admits. Nobody else may have such a name. */
+    readonly isPerson?: boolean;
     /** Keeps the permissions that the actor has. */
     readonly add?: boolean | undefined;
     /** The delegating actor. It must be active and hold every permission in this grant. */

@@ -10,6 +10,7 @@
  *    comes after it finds the head and ACL row, and updates them itself.
  * 4. An owner's new actors are created one at a time, so concurrent requests cannot exceed the limit.
  */
+import { isPersonActor } from "../../../shared/identity/contract/person-actor.ts";
 import { createHash, timingSafeEqual } from "node:crypto";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -262,9 +263,10 @@ const invalidAgentSecret = (): CotalError =>
     "use the newest secret from cotal actor secret, or for a managed agent the one that its manager has",
   );
 
-/** Rejects reserved names, which could collide with the lifecycle of a chat session, service or run. */
+/** Rejects reserved names, which could collide with the lifecycle of a chat session, service, run or admitted person. */
 export function assertNotReservedName({ actor }: Principal): void {
-  if (!isRunActor(actor) && !RESERVED_PREFIXES.some((prefix) => actor.startsWith(prefix))) return;
+  if (!isRunActor(actor) && !isPersonActor(actor) && !RESERVED_PREFIXES.some((prefix) => actor.startsWith(prefix)))
+    return;
   throw notExecuted(ErrorCode.PermissionDenied, `${actor} is a reserved name`, "choose another name");
 }
 

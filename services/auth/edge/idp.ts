@@ -13,8 +13,13 @@ import { type JWTPayload, type JWTVerifyGetKey, errors, jwtVerify } from "jose";
 import { z } from "zod";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { LIFECYCLE_UID, PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { type ClaimRule, satisfiesRule } from "./claim-rules.ts";
-import { type IssuerKeyOptions, IssuerMismatchError, checkAddress, issuerKeys } from "./issuer-keys.ts";
+import { type ClaimRule, satisfiesRule } from "../../../shared/identity/contract/claim-rules.ts";
+import {
+  type IssuerKeyOptions,
+  IssuerMismatchError,
+  checkAddress,
+  issuerKeys,
+} from "../../../shared/identity/server/issuer-keys.ts";
 import { type Profile, profileOf } from "../../../shared/identity/contract/profile.ts";
 
 const MAX_ID_TOKEN_BYTES = 16 * 1024;

@@ -1,10 +1,11 @@
 /**
  * Handlers of the commands with which other daemons obtain identities and credentials.
  *
- * Invariant: only the space's manager may act on agents, its workflow host on runs and its provisioner on endpoint
+ * Invariant: only the space's manager may act on agents, its workflow host on runs, its A2A server on people and its provisioner on endpoint
  * instances. Each daemon is trusted to name the actor on whose behalf it asks; that actor's permissions come from the
  * ledger.
  */
+import { enrolPerson } from "./people.ts";
 import { setMaxListeners } from "node:events";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
@@ -29,7 +30,7 @@ import { type BuiltinCluster } from "../../../shared/endpoints/contract/builtin.
 
 const OWN_LANES: ReadonlySet<string> = new Set(
   [
-    ...[...commandsFor("supervisor"), ...commandsFor("workflow")].filter(
+    ...[...commandsFor("supervisor"), ...commandsFor("workflow"), ...commandsFor("a2a")].filter(
       ({ endpoint }) => endpoint === EndpointName.Auth,
     ),
     ...[DELEGATION_CLUSTER, AUTHORITY_CLUSTER, SERVICE_AUTHORITY_CLUSTER].flatMap(
@@ -56,6 +57,7 @@ export function managedCommands(
     runDeps.untilServersAnswer(stopping.signal),
   );
   const forAgent = restrictTo(deps, EndpointName.Manager);
+  const forPerson = restrictTo(deps, EndpointName.A2a);
   const forRun = restrictTo(deps, EndpointName.Workflow);
   const forInstance = restrictTo(deps, EndpointName.Provisioner);
   const withinQuota = createAgentQuota(deps, readAgentLimit);
@@ -78,6 +80,10 @@ export function managedCommands(
     },
     "agent-retire": async (args, { caller }) => {
       await forAgent(caller, args.actor, () => retireAgent(deps, agentRetirer, args));
+      return {};
+    },
+    "person-enrol": async (args, { caller }) => {
+      await forPerson(caller, args.name, () => enrolPerson(deps, args));
       return {};
     },
     "run-admit": (args, { caller }) => forRun(caller, args.runId, () => admitRun(runDeps, args)),

@@ -1,4 +1,5 @@
 /** Stores a new request, and sends it if nothing has to come before it. */
+import { isActorOfPerson } from "../../../shared/identity/contract/person-actor.ts";
 import { randomBytes } from "node:crypto";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -11,7 +12,7 @@ import {
   notExecuted,
   toCotalError,
 } from "../../../shared/core/contract/errors.ts";
-import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { AnswerJsonSchema } from "../../../shared/requests/contract/answer-schema.ts";
 import { type Part, checkParts, withWellFormedText } from "../../../shared/messaging/contract/parts.ts";
 import {
@@ -140,6 +141,7 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     messageId: `${id}-${randomBytes(8).toString("hex")}`,
     sender,
     caller: starter,
+    ...(isActorOfPerson(sender.actor, name) && { requester: { id: dotForm(sender), name, thread: thread ?? id } }),
     to,
     recipientUid,
     thread,

@@ -11,7 +11,7 @@ import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.t
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
-import { type RequestRow, type ThreadRow, requesterOf } from "../../../shared/requests/rows.ts";
+import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
 import { type Changed, apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
@@ -107,7 +107,7 @@ function messageOf(
     jsonSchema,
     conversation,
     isFollowUp: previousAgent !== undefined,
-    isForOther: requesterOf(request).id !== dotForm(sender) || request.ancestors !== undefined || undefined,
+    isForOther: (request.requester ?? request.caller ?? request.ancestors) !== undefined || undefined,
     traceparent,
     tracestate,
   };

@@ -18,12 +18,34 @@ const Workflow = z.object({
   checkpoints: z.array(z.string()),
 });
 
+/** The identity provider whose access tokens a publication accepts. */
+const Provider = z.object({
+  issuer: z.string(),
+  audience: z.string(),
+  /** A token must satisfy all of them. */
+  rules: z.array(z.object({ claim: z.string(), values: z.array(z.string()).readonly() })).min(1),
+  /** The claim that names a person. */
+  claim: z.string(),
+});
+export type Provider = z.infer<typeof Provider>;
+
+/** Admits people who are not listed as callers. See `person-actor.ts`. */
+const People = z.object({
+  /** The owner of their actors. */
+  owner: z.string(),
+  provider: Provider.optional(),
+  /** The callers that may say which of their users is asking. */
+  frontEnds: z.array(z.string()),
+});
+export type People = z.infer<typeof People>;
+
 export const Publication = z.object({
   name: PublicationName,
   description: z.string(),
   to: z.union([RequestTarget, Workflow]),
   /** As `owner.actor`. */
   callers: z.array(z.string()),
+  people: unlisted(People),
   callsPerMinute: z.number(),
   /** How many calls that send a message each caller may have open. */
   maxOpenMessages: z.number().optional(),

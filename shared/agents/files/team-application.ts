@@ -4,6 +4,7 @@
  */
 import { dirname, isAbsolute, join } from "node:path";
 import { z } from "zod";
+import { providerOf } from "../../a2a/provider.ts";
 import { durationMs } from "../../core/contract/duration.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ID_TOKEN, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
@@ -49,7 +50,12 @@ const PublicationFields = z.object({
   workflow: Text.optional(),
   ...programFields,
   checkpoints: listOf(Text).optional(),
-  callers: listOf(Text).refine((callers) => callers.length > 0, "name at least one actor"),
+  callers: listOf(Text).default([]),
+  trust: listOf(Text).optional(),
+  issuer: Text.optional(),
+  audience: Text.optional(),
+  allow: listOf(Text).optional(),
+  nameClaim: Text.optional(),
   description: Text.optional(),
   rate: upTo(MAX_CALLS_PER_MINUTE).optional(),
   maxOpen: upTo(MAX_OPEN_MESSAGES).optional(),
@@ -203,6 +209,7 @@ function parsePublication(source: Source, actors: readonly TeamActor[], name: st
   if (!ID_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
   const fields = parseKnownFields(yaml, PublicationFields, entry, path);
   const { agent, role, workflow, callers } = fields;
+  checkPeople(yaml, path, fields);
   if ([agent, role, workflow].filter((recipient) => recipient !== undefined).length !== 1)
     throw yaml.error(path, "expected exactly one of agent, role and workflow");
   const unknown = callers.find((caller) => !actors.some((each) => each.name === caller) && !parseDotForm(caller));
@@ -223,6 +230,21 @@ function parsePublication(source: Source, actors: readonly TeamActor[], name: st
   if (unused !== undefined) throw yaml.error([...path, unused], "only a workflow has this field", "remove it");
   checkRecipient(source, actors, publication);
   return publication;
+}
+
+function checkPeople(yaml: YamlFile, path: string[], fields: z.infer<typeof PublicationFields>): void {
+  const { callers, trust = [], issuer, workflow } = fields;
+  if (callers.length === 0 && issuer === undefined) throw yaml.error([...path, "callers"], "name at least one actor");
+  const unlisted = trust.find((actor) => !callers.includes(actor));
+  if (unlisted !== undefined) throw yaml.error([...path, "trust"], `${unlisted} is not one of callers`, "add it there");
+  if (workflow !== undefined && (issuer !== undefined || trust.length > 0))
+    throw yaml.error(path, "people cannot start a workflow", "publish an agent or a role, or list its callers");
+  try {
+    providerOf(fields);
+  } catch (thrown) {
+    const { message, next } = toCotalError(thrown);
+    throw yaml.error(path, message, next);
+  }
 }
 
 function checkWorkflowCallers(yaml: YamlFile, actors: readonly TeamActor[], publication: TeamPublication): void {

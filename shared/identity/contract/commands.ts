@@ -1,4 +1,5 @@
 /** Contract of the `auth` endpoint: actor management, and ledger writes on behalf of other daemons. */
+import { PersonEnrolArgs } from "./person-actor.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { InstanceLogin } from "../rows/logins.ts";
@@ -8,7 +9,7 @@ import * as identity from "./managed-identities.ts";
 export const AUTH_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.auth.v1",
-  revision: 6,
+  revision: 7,
   commands: [
     write("actor-grant", shape.ActorGrantArgs, shape.ActorAnswer, { callers: ["operator"] }),
     write("actor-narrow", shape.ActorNarrowArgs, shape.ActorAnswer, { callers: ["operator"] }),
@@ -33,6 +34,7 @@ export const AUTH_CLUSTER = defineBuiltinCluster({
     write("agent-takeover", identity.AgentRef, shape.TakeoverLifecycleAnswer, { callers: ["supervisor"] }),
     write("agent-regrant", identity.AgentRegrantArgs, identity.Regranted, { callers: ["supervisor"] }),
     write("agent-retire", identity.AgentRef, identity.Retired, { callers: ["supervisor"] }),
+    write("person-enrol", PersonEnrolArgs, identity.Regranted, { callers: ["a2a"] }),
     write("run-admit", identity.RunAdmitArgs, identity.AdmittedRun, { callers: ["workflow"] }),
     write("run-login", identity.RunLoginArgs, identity.RunLoginAnswer, { callers: ["workflow"] }),
     write("run-retire", identity.RunRef, identity.Retired, { callers: ["workflow"] }),

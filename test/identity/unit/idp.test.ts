@@ -3,7 +3,7 @@ import { createHmac, createPublicKey } from "node:crypto";
 import { createServer } from "node:http";
 import { type JWTPayload, SignJWT, importJWK } from "jose";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { parseClaimRule } from "../../../services/auth/edge/claim-rules.ts";
+import { parseClaimRule } from "../../../shared/identity/contract/claim-rules.ts";
 import { ProofFault, createIdentityProvider } from "../../../services/auth/edge/idp.ts";
 import {
   type IdentityProvider,
@@ -272,7 +272,9 @@ test.each([
   ["email=*@a.com", { email: "ann@a.com", email_verified: false }, false],
   ["email=*@a.com", { email: "ann@nota.com", email_verified: true }, false],
 ])("the rule %s admits %j: %s", async (rules, claims, ok) => {
-  const result = await at(provider, { rules: rules.split(",").map(parseClaimRule) }).verify(await signed(claims));
+  const result = await at(provider, { rules: rules.split(",").map((rule) => parseClaimRule(rule)) }).verify(
+    await signed(claims),
+  );
   expect(result).toMatchObject(ok ? { ok } : { fault: ProofFault.NotAllowed });
 });
 

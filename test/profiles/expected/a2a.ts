@@ -17,6 +17,7 @@ export function a2aServer(who: Who): Expected[] {
           `cotal.${s}.ep.v1.reply.a2a.${uid}.${epoch}.*.*.*.*.*`,
         ),
         ...callsOf("delivery", who, "publication-changes", "publication-key", "publication-chat"),
+        ...callsOf("auth", who, "person-enrol"),
       ],
       deny: callerDeny(who),
       mustNot: [

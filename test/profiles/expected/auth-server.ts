@@ -38,6 +38,7 @@ const COMMANDS = [
   "agent-takeover",
   "agent-regrant",
   "agent-retire",
+  "person-enrol",
   "run-admit",
   "run-login",
   "run-retire",

@@ -1,4 +1,5 @@
 /** Plans a team's A2A publications. Each is labelled with its team. */
+import { providerOf } from "../../../../shared/a2a/provider.ts";
 import { defaultAgentName } from "../../../../shared/agents/files/persona.ts";
 import type { TeamPublication } from "../../../../shared/agents/files/team-application.ts";
 import type { Team } from "../../../../shared/agents/files/team-file.ts";
@@ -46,7 +47,7 @@ export async function planPublications(
       return { url: await (entry.mcp === true ? waitUntilServedOverMcp : waitUntilServed)(target, name) };
     };
     const change = found === undefined ? "create" : "update";
-    const hasNoCaller = entry.callers.every((caller) => skipped.includes(caller));
+    const hasNoCaller = entry.issuer === undefined && entry.callers.every((caller) => skipped.includes(caller));
     const detail = hasNoCaller ? "nobody can call it, because its callers are revoked" : undefined;
     return { type: "publication", name, action: isSame ? "keep" : change, detail, apply };
   });
@@ -87,6 +88,7 @@ const contentOf = (publication: Publication): string =>
 function toPublication({ owner }: ApplicationContext, entry: TeamPublication, workflows: Workflows): Publication {
   const { name, description = name, agent = "", role, checkpoints = [], rate = DEFAULT_CALLS_PER_MINUTE } = entry;
   const addressOf = (actor: string): string => (actor.includes(".") ? actor : dotForm({ owner, actor }));
+  const [provider, frontEnds] = [providerOf(entry), (entry.trust ?? []).map(addressOf)];
   const start = workflows.get(entry);
   const member = role === undefined ? { agent: addressOf(defaultAgentName(agent)) } : { role };
   return {
@@ -94,6 +96,7 @@ function toPublication({ owner }: ApplicationContext, entry: TeamPublication, wo
     description,
     to: start === undefined ? member : { start, checkpoints },
     callers: entry.callers.map(addressOf),
+    people: provider !== undefined || frontEnds.length > 0 ? { owner, provider, frontEnds } : undefined,
     callsPerMinute: rate,
     maxOpenMessages: entry.maxOpen,
     mcp: entry.mcp || undefined,

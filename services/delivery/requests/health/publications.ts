@@ -1,4 +1,5 @@
 /** Decides whether work counts for the publication that its caller names. A caller's word alone must not create figures. */
+import { isPersonActor } from "../../../../shared/identity/contract/person-actor.ts";
 import { type Publication, PublicationName } from "../../../../shared/a2a/contract/publications.ts";
 import { PublicationRow, publicationKey } from "../../../../shared/a2a/rows.ts";
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
@@ -11,7 +12,9 @@ import type { RequestContext } from "../context.ts";
 export type Used = RequestTarget | "workflow";
 
 export function isCallOf(publication: Publication | undefined, caller: Principal, used: Used): boolean {
-  if (publication?.callers.includes(dotForm(caller)) !== true) return false;
+  if (publication === undefined) return false;
+  const isAdmitted = isPersonActor(caller.actor) && caller.owner === publication.people?.owner;
+  if (!isAdmitted && !publication.callers.includes(dotForm(caller))) return false;
   return used === "workflow" ? "start" in publication.to : canonicalJson(publication.to) === canonicalJson(used);
 }
 

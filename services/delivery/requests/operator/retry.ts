@@ -60,6 +60,7 @@ async function retryOf(
     id,
     messageId: `${id}-${randomBytes(8).toString("hex")}`,
     sender,
+    requester: original.requester && { ...original.requester, thread: thread ?? id },
     to,
     // The operator may have replaced the agent in order to repair it.
     recipientUid: "agent" in to ? await currentLifecycle(context, to.agent) : undefined,

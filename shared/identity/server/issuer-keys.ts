@@ -9,8 +9,8 @@
  */
 import { type JSONWebKeySet, type JWTVerifyGetKey, createLocalJWKSet, errors } from "jose";
 import { z } from "zod";
-import { fetchBounded } from "../../../shared/core/fetch.ts";
-import { badRequest } from "../../../shared/core/contract/errors.ts";
+import { fetchBounded } from "../../core/fetch.ts";
+import { badRequest } from "../../core/contract/errors.ts";
 
 export const DEFAULT_MAX_KEY_AGE_SECONDS = 86_400;
 const REFRESH_MS = 600_000;
