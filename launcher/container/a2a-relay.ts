@@ -19,7 +19,7 @@ import {
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
-import { MAX_BODY_BYTES, RelayHeader } from "../../shared/a2a/contract/server.ts";
+import { MAX_BODY_BYTES, POSITION_COMMENT, RelayHeader } from "../../shared/a2a/contract/server.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { readBody } from "../../shared/daemon/http/body.ts";
 
@@ -45,7 +45,7 @@ type Call = {
   /** Aborted when the caller has gone. */
   readonly signal: AbortSignal;
   /** Open once the caller has an event. */
-  readonly stream: { isOpen: boolean };
+  readonly stream: { isOpen: boolean; position?: string };
   /** Set once a container may have worked on the call. */
   mayHaveRun: boolean;
 };
@@ -122,7 +122,7 @@ async function attempt(call: Call): Promise<Outcome> {
     [RelayHeader.CallId]: call.id,
     [RelayHeader.WaitedMs]: Math.round(performance.now() - call.receivedAt),
     ...(body !== undefined && { "content-length": body.length, [RelayHeader.Repeats]: "true" }),
-    ...(stream.isOpen && { [RelayHeader.Resumes]: "true" }),
+    ...(stream.isOpen && { [RelayHeader.Resumes]: stream.position ?? "true" }),
   };
   let isConnected = false;
   const createConnection = (): Socket => connect().once("connect", () => (isConnected = true));
@@ -149,6 +149,8 @@ async function passReply({ response, signal, stream, mayHaveRun }: Call, reply: 
     for await (const events of completeEvents(reply)) {
       if (!stream.isOpen) response.writeHead(statusCode, endToEnd(reply));
       stream.isOpen = true;
+      const position = events.split("\n").findLast((line) => line.startsWith(POSITION_COMMENT));
+      if (position !== undefined) stream.position = position.slice(POSITION_COMMENT.length);
       if (!response.write(events)) await once(response, "drain", { signal });
     }
     response.end();

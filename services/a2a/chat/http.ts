@@ -33,7 +33,7 @@ export async function answerChatCall(
     if (started === undefined) return;
     ({ reply } = started);
     call.body.hold.reduceTo(0);
-    await answer(context, started.exchange, reply);
+    await answer(context, started.exchange, reply, String(call.request.headers[RelayHeader.Resumes]));
   } catch (thrown) {
     const refusal = context.signal.aborted ? undefined : refusalOf(thrown);
     if (refusal === undefined && !context.signal.aborted) onFailure(thrown);
@@ -62,14 +62,17 @@ function attemptOf({ headers }: Call["request"]): Attempt {
   return { id, isRetry: key === undefined && Number(headers["x-stainless-retry-count"]) > 0 };
 }
 
-async function answer(context: CallContext, { snapshot, finish }: Exchange, reply: ChatReply): Promise<void> {
+async function answer(
+  context: CallContext,
+  { snapshot, finish }: Exchange,
+  reply: ChatReply,
+  position: string,
+): Promise<void> {
   // A client cannot take text back, so a text that replaces its draft follows as a new paragraph.
   let draft = "";
-  let hasText = context.isResumed;
   const show = (text: string): void => {
-    reply.write(text.startsWith(draft) && (draft !== "" || !hasText) ? text.slice(draft.length) : `\n\n${text}`);
+    reply.write(text.startsWith(draft) ? text.slice(draft.length) : `\n\n${text}`);
     draft = text;
-    hasText ||= text !== "";
   };
   const request = reply.isStream && !context.isResumed ? openRequestOf(context, snapshot) : undefined;
   for await (const { text } of request?.stream({ signal: context.signal }) ?? []) if (text !== "") show(text);
@@ -79,7 +82,8 @@ async function answer(context: CallContext, { snapshot, finish }: Exchange, repl
   if (state === "failed" || state === "cancelled")
     return reply.fail({ status: 502, code: `request_${state}`, message: text || `the request has ended as ${state}` });
   const content = await contentOf(context, current);
-  if (content !== draft.trimEnd()) show(content);
+  if (context.isResumed) reply.resume(position, content);
+  else if (content !== draft.trimEnd()) show(content);
   await finish(reply.text);
   reply.end({ usage, cotal: { ...metadataOf(current), thread: current.task.contextId } });
 }

@@ -4,7 +4,9 @@
  * The status waits for as long as a proxy is sure to. Until then, a failure has its own status, and the official clients
  * repeat a call whose connection breaks.
  */
+import { type Hash, createHash } from "node:crypto";
 import type { ServerResponse } from "node:http";
+import { POSITION_COMMENT, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import { EVENT_HEADERS, HEARTBEAT_MS, eventOf, sendJson } from "../json-rpc/answer.ts";
 import type { ChatRequest } from "./request.ts";
@@ -24,29 +26,47 @@ export function sendChatError(response: ServerResponse, error: ChatError): void 
   sendJson(response, error.status, errorBodyOf(error), { "x-should-retry": String(error.status === 503) });
 }
 
+const positionOf = (text: string, hash: Hash): string => `${text.length}-${hash.copy().digest("hex").slice(0, 16)}`;
+
 export class ChatReply {
   /** The content so far. */
   text = "";
   readonly isStream: boolean;
   readonly #includesUsage: boolean;
+  readonly #isRelayed: boolean;
   readonly #response: ServerResponse;
   readonly #head: object;
+  readonly #hash = createHash("sha256");
   #timer: NodeJS.Timeout;
 
   constructor(response: ServerResponse, { model, isStream, includesUsage }: ChatRequest, taskId: string) {
     this.#response = response;
     this.isStream = isStream;
     this.#includesUsage = includesUsage;
+    this.#isRelayed = response.req.headers[RelayHeader.Repeats] !== undefined;
     const object = isStream ? "chat.completion.chunk" : "chat.completion";
     this.#head = { id: `chatcmpl-${taskId}`, object, created: Math.floor(Date.now() / 1000), model };
     this.#timer = setTimeout(() => this.#open(), STATUS_WAIT_MS);
   }
 
   write(content: string): void {
-    this.text += content;
+    this.#add(content);
     if (!this.isStream || content === "") return;
     this.#open();
     this.#sendDelta({ content }, null);
+  }
+
+  /** Writes the whole answer for a caller that has the stream up to `position` from another instance. */
+  resume(position: string, answer: string): void {
+    const start = answer.slice(0, Number.parseInt(position, 10) || 0);
+    const hasStart = start === "" || positionOf(start, createHash("sha256").update(start, "utf16le")) === position;
+    if (hasStart) this.#add(start);
+    this.write(hasStart ? answer.slice(start.length) : `\n\n${answer}`);
+  }
+
+  #add(content: string): void {
+    this.text += content;
+    this.#hash.update(content, "utf16le");
   }
 
   end({ usage, cotal }: Ending): void {
@@ -90,6 +110,8 @@ export class ChatReply {
 
   #sendDelta(delta: object, reason: "stop" | null, extra = {}): void {
     const choices = [{ index: 0, delta, logprobs: null, finish_reason: reason }];
-    this.#response.write(eventOf({ ...this.#head, choices, ...extra }));
+    const position =
+      this.#isRelayed && this.text !== "" ? `${POSITION_COMMENT}${positionOf(this.text, this.#hash)}\n` : "";
+    this.#response.write(position + eventOf({ ...this.#head, choices, ...extra }));
   }
 }

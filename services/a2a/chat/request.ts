@@ -103,9 +103,10 @@ const INLINE_FILE = /\(data:[^\s,)]*;base64,[\w+/=]*\)/g;
 /** `history` is what the agent's conversation does not have. */
 export function partsOf(history: readonly ChatMessage[], added: readonly ChatMessage[]): Part[] {
   const all = [...history, ...added];
-  const question = all.findLast(({ role }) => role === "user");
+  // Some front ends send each image as a message of its own.
+  const questions = added.filter(({ role }) => role === "user");
   const lines = all
-    .filter((message) => message !== question)
+    .filter((message) => !questions.includes(message))
     .map(({ role, text, files }) => {
       const names = files.length === 0 ? undefined : files.map(({ name }) => name);
       return JSON.stringify({
@@ -114,7 +115,7 @@ export function partsOf(history: readonly ChatMessage[], added: readonly ChatMes
         files: names,
       });
     });
-  const texts = [lines.length === 0 ? "" : `${HISTORY}\n${lines.join("\n")}\n`, question?.text ?? ""];
+  const texts = [lines.length === 0 ? "" : `${HISTORY}\n${lines.join("\n")}\n`, ...questions.map(({ text }) => text)];
   return [
     ...texts.filter((text) => text !== "").map((text) => Part.fromJSON({ text })),
     ...all

@@ -25,7 +25,7 @@ export const MAX_BODY_BYTES = 1024 * 1024;
 export const RelayHeader = {
   /** On a request: the proxy repeats it if the connection breaks, so a server that stops need not finish it. */
   Repeats: "x-cotal-repeats",
-  /** On a request: the caller already has the stream's first event. */
+  /** On a request: the caller already has the stream's first event. The value is the last `POSITION_COMMENT` that it has, or `true`. */
   Resumes: "x-cotal-resumes",
   /** On a request: the same in every repeat. An MCP call has no id of its own by which to recognise a repeat. */
   CallId: "x-cotal-call-id",
@@ -34,6 +34,9 @@ export const RelayHeader = {
   /** On a reply: this instance has not opened the space, but another may have. */
   NotReady: "x-cotal-not-ready",
 } as const;
+
+/** Starts a comment in a chat's stream. The rest of the line tells another instance how much of the text the caller has. */
+export const POSITION_COMMENT = ": position ";
 
 export const ServerStatus = z.object({
   /** The URL that the space's names follow. */
