@@ -1,6 +1,6 @@
 /** Checks the access token of a person whom a publication admits by a rule. */
 import { type JWTPayload, type JWTVerifyGetKey, errors, jwtVerify } from "jose";
-import type { Provider } from "../../shared/a2a/contract/publications.ts";
+import type { Provider } from "../../shared/identity/contract/provider.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Principal } from "../../shared/core/contract/principals.ts";
 import { satisfiesRule, verifiedEmail } from "../../shared/identity/contract/claim-rules.ts";
@@ -32,7 +32,8 @@ export async function nameInToken(provider: Provider, token: string): Promise<st
 
 /** Returns the error if the token is at fault. */
 async function verify({ issuer, audience }: Provider, token: string): Promise<JWTPayload | Error> {
-  const keys = keysByIssuer.getOrInsertComputed(issuer, () => issuerKeys({ issuer, now: Date.now }));
+  const keys = keysByIssuer.get(issuer) ?? issuerKeys({ issuer, now: Date.now });
+  keysByIssuer.set(issuer, keys);
   const checks = { algorithms: ALGORITHMS, clockTolerance: CLOCK_TOLERANCE_SECONDS, requiredClaims: ["exp"] };
   try {
     return (await jwtVerify(token, keys, { issuer, audience, ...checks })).payload;

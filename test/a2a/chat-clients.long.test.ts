@@ -37,7 +37,7 @@ afterAll(() => space.stop());
 /** Calls go to the first of two instances, until `killFirst`. */
 async function behind(balancerOf: (open: () => ReturnType<typeof connect>) => Server) {
   const instances = await Promise.all([spawnInstance(space), spawnInstance(space)]);
-  onTestFinished(async () => void (await Promise.all(instances.map(({ stop }) => stop()))));
+  for (const { stop } of instances) onTestFinished(stop);
   await Promise.all(instances.map(({ ready }) => ready));
   let [{ port }] = instances;
   const balancer = balancerOf(() => connect(port, "127.0.0.1"));
@@ -77,7 +77,10 @@ test("two people chat at once in a browser, and the proxy moves their open strea
   const { url, killFirst } = await behind((open) => createHttpServer(relayA2a(open)));
   const port = await freePort();
   const server = python("page", url, String(port));
-  onTestFinished(async () => void (server.kill("SIGKILL"), await server));
+  onTestFinished(async () => {
+    server.kill("SIGKILL");
+    await server;
+  });
   await expect.poll(() => fetch(`http://127.0.0.1:${port}`).then(({ ok }) => ok, String), POLL).toBe(true);
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());

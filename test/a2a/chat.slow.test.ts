@@ -115,7 +115,7 @@ test("a failure is an error that is not retried, and what cannot be honoured is 
 
 test("a conversation outlasts a killed instance, and the client's retry repeats no work", async () => {
   const instances = await Promise.all([spawnInstance(space), spawnInstance(space)]);
-  onTestFinished(async () => void (await Promise.all(instances.map(({ stop }) => stop()))));
+  for (const { stop } of instances) onTestFinished(stop);
   await Promise.all(instances.map(({ ready }) => ready));
   let [{ port }] = instances;
   const balancer = createServer((socket) => pipeline(socket, connect(port, "127.0.0.1"), socket, () => undefined));

@@ -50,8 +50,10 @@ async function start(
 ): Promise<{ exchange: Exchange; reply: ChatReply } | undefined> {
   const chat = body.parse(parseChatRequest);
   const { name } = context.publication;
-  if (chat.model !== name)
-    return void sendChatError(response, { status: 404, code: "model_not_found", message: `the only model is ${name}` });
+  if (chat.model !== name) {
+    sendChatError(response, { status: 404, code: "model_not_found", message: `the only model is ${name}` });
+    return undefined;
+  }
   const exchange = await beginExchange(context, links, chat, attemptOf(request));
   return { exchange, reply: new ChatReply(response, chat, exchange.snapshot.task.id) };
 }

@@ -5,6 +5,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestTarget } from "../../requests/contract/requests.ts";
+import { Provider } from "../../identity/contract/provider.ts";
 import { ChatAnswer, ChatArgs } from "./chat.ts";
 
 const MAX_TEAM_LENGTH = 256;
@@ -17,17 +18,6 @@ const Workflow = z.object({
   /** The names of the checkpoints that the caller answers. */
   checkpoints: z.array(z.string()),
 });
-
-/** The identity provider whose access tokens a publication accepts. */
-const Provider = z.object({
-  issuer: z.string(),
-  audience: z.string(),
-  /** A token must satisfy all of them. */
-  rules: z.array(z.object({ claim: z.string(), values: z.array(z.string()).readonly() })).min(1),
-  /** The claim that names a person. */
-  claim: z.string(),
-});
-export type Provider = z.infer<typeof Provider>;
 
 /** Admits people who are not listed as callers. See `person-actor.ts`. */
 const People = z.object({

@@ -1,8 +1,19 @@
 /** Reads the options, or the fields of a team file, with which a publication accepts an identity provider's tokens. */
-import { badRequest } from "../core/contract/errors.ts";
-import { isLoopback } from "../core/http/proxy.ts";
-import { parseClaimRule } from "../identity/contract/claim-rules.ts";
-import type { Provider } from "./contract/publications.ts";
+import { z } from "zod";
+import { badRequest } from "../../core/contract/errors.ts";
+import { isLoopback } from "../../core/http/proxy.ts";
+import { parseClaimRule } from "./claim-rules.ts";
+
+/** The identity provider whose access tokens a publication accepts. */
+export const Provider = z.object({
+  issuer: z.string(),
+  audience: z.string(),
+  /** A token must satisfy all of them. */
+  rules: z.array(z.object({ claim: z.string(), values: z.array(z.string()).readonly() })).min(1),
+  /** The claim that names a person. */
+  claim: z.string(),
+});
+export type Provider = z.infer<typeof Provider>;
 
 type Settings = {
   readonly issuer?: string | undefined;
