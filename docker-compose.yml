@@ -255,6 +255,7 @@ services:
       COTAL_DELIVERY_FILE_RETENTION_SECONDS: ${COTAL_DELIVERY_FILE_RETENTION_SECONDS:-}
       COTAL_DELIVERY_REQUEST_STUCK_SECONDS: ${COTAL_DELIVERY_REQUEST_STUCK_SECONDS:-}
       COTAL_DELIVERY_REQUEST_SLOW_SECONDS: ${COTAL_DELIVERY_REQUEST_SLOW_SECONDS:-}
+    env_file: [*tracing]
     volumes: ["keys-delivery:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 

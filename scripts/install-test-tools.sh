@@ -2,7 +2,7 @@
 # Usage: scripts/install-test-tools.sh TEMPORARY_DIRECTORY <FILES
 # Installs the tools that the test files on standard input need, and prints the variables that locate them.
 # It is written for Debian, and uses sudo unless it runs as root. A tool that is already there is left alone.
-# The examples' tests also need Python 3.15 and Go 1.27, which it does not install.
+# The tests of the examples and of the trace collector also need Python 3.15 and Go 1.27, which it does not install.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 files=$(cat)
@@ -89,6 +89,13 @@ if runs '^test/requests/alerts\.' && ! has "${PROMETHEUS_BIN:-prometheus}"; then
   as_root apt-get -qq -o DPkg::Lock::Timeout=120 update
   (cd "$1" && apt-get -qq download prometheus && dpkg --extract prometheus_*.deb prometheus)
   provide PROMETHEUS_BIN "$1/prometheus/usr/bin/prometheus"
+fi
+
+if runs '^test/daemon/collector\.' && [[ -z ${OTELCOL_BIN:-} ]]; then
+  # Neither Debian nor conda-forge has it.
+  manifest=$PWD/test/support/collector/builder.yaml
+  (cd "$1" && "${GO_BIN:-go}" run go.opentelemetry.io/collector/cmd/builder@v0.165.0 --config "$manifest")
+  provide OTELCOL_BIN "$1/collector/otelcol"
 fi
 
 if runs '^test/container/' && [[ ! -v COTAL_TEST_DOCKER_SETUP ]] && can_build_base_images && lacks_registry; then

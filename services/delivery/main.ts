@@ -1,5 +1,6 @@
 /** The delivery service: serves reads, stores copies for offline members, tracks role requests and checks connections. */
 import { runSpaceDaemon } from "../../shared/daemon/run.ts";
+import { exportTraces } from "../../shared/daemon/tracing.ts";
 import { deliveryConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { deliveryTelemetry } from "./telemetry/telemetry.ts";
@@ -22,16 +23,12 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
     retentionSeconds: fileRetentionSeconds,
   };
   const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
-  if (mode === "open")
-    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, requests);
-  return (scope) =>
-    openSpace(
-      scope,
-      telemetry(scope.space),
-      membershipSeconds * 1000,
-      context.values,
-      files(scope.space),
-      requests,
-      publishedFile,
-    );
+  const tracing = exportTraces("delivery", context);
+  return async (scope) => {
+    await tracing;
+    const { space } = scope;
+    if (mode === "open") return openUnauthenticatedSpace(scope, files(space), telemetry(space).requests, requests);
+    const membershipMs = membershipSeconds * 1000;
+    return openSpace(scope, telemetry(space), membershipMs, context.values, files(space), requests, publishedFile);
+  };
 });

@@ -117,8 +117,11 @@ export const RequestRow = z.looseObject({
   children: z.array(z.object({ sender: z.string(), id: z.string() })).optional(),
   /** For the root of a tree: how many other requests the tree has. */
   descendants: z.int().optional(),
+  /** The trace context of its sender, or else that of its parent. */
   traceparent: z.string().optional(),
   tracestate: z.string().optional(),
+  /** The `traceparent` of its own span. Absent if tracing was off. */
+  span: z.string().optional(),
   /** The ids of the request that this one repeats for the operator, and of the one that repeats this one. */
   retryOf: z.string().optional(),
   retriedAs: z.string().optional(),

@@ -54,10 +54,14 @@ test("W133.06 one trace leads from a run through its turns to endpoint calls, wi
       "run workflow > spawn hire > spawn (cotal-manager)",
       "run workflow > turn first (cotal-workflow)",
       "run workflow > turn first > turn (cotal-manager)",
-      `run workflow > turn first > turn > echo (${ENDPOINT})`,
+      "run workflow > turn first > turn > invoke_agent caller (cotal-agent)",
+      `run workflow > turn first > turn > invoke_agent caller > echo (${ENDPOINT})`,
+      "run workflow > turn first > turn > invoke_agent caller > execute_tool other (cotal-agent)",
       "run workflow > turn second (cotal-workflow)",
       "run workflow > turn second > turn (cotal-manager)",
-      `run workflow > turn second > turn > job (${ENDPOINT})`,
+      "run workflow > turn second > turn > invoke_agent caller (cotal-agent)",
+      "run workflow > turn second > turn > invoke_agent caller > execute_tool other (cotal-agent)",
+      `run workflow > turn second > turn > invoke_agent caller > job (${ENDPOINT})`,
     ]);
   for (const { headers, body } of receiver.requests) {
     expect(headers["x-api-key"]).toBe(SECRET);
@@ -65,16 +69,17 @@ test("W133.06 one trace leads from a run through its turns to endpoint calls, wi
   }
 });
 
-test("the recipient of a run's request gets the span of that step", async () => {
+test("the recipient of a run's request gets the request's span, which is a child of that step's", async () => {
   const peer = await space.actor("peer", []);
   peer.onRequest(({ traceparent = "" }) => traceparent);
-  const { output } = await space.finish(
+  const { runId, output } = await space.finish(
     `cotal.output((await cotal.request({ agent: "${peer.me.id}" }, "Hello", { name: "greet" })).text);`,
   );
   const [, traceId, spanId] = String(output).split("-");
   await expect
-    .poll(() => receiver.spans().find(({ name }) => name === "request greet"), POLL)
-    .toMatchObject({ traceId, spanId });
+    .poll(() => pathsOf(runId), POLL)
+    .toContain("run workflow > request greet > request peer (cotal-delivery)");
+  expect(receiver.spans().find(({ name }) => name === "request peer")).toMatchObject({ traceId, spanId });
 });
 
 test("a run joins its starter's trace, continues it after a crash, and reports only the code of an error", async () => {

@@ -16,6 +16,7 @@ import { MAX_WRITE_ATTEMPTS, type RequestContext, type TreeLimit, readRequest, w
 import { exists } from "./lifecycles.ts";
 import type { Reply } from "./replies.ts";
 import { type Effect, type RequestEvent, transition } from "./transition.ts";
+import { recordRequestSpan } from "./tracing.ts";
 
 export type Changed = { readonly row: RequestRow; readonly isChanged: boolean };
 
@@ -60,6 +61,7 @@ async function carryOut(
     case "count-start":
       return telemetry.onStarted(row);
     case "count-end":
+      recordRequestSpan(space, row);
       return telemetry.onEnded(row);
     case "release":
       return fairness.releaseAfter(row);

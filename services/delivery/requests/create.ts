@@ -37,6 +37,7 @@ import { sendRouted } from "./send.ts";
 import { settle } from "./settle.ts";
 import { advance, assertThreadHasRoom } from "./threads.ts";
 import { addChild } from "./tree.ts";
+import { withSpan } from "./tracing.ts";
 
 type NewRequest = Omit<SendRequestArgs, "parts"> & {
   readonly parts: Part[];
@@ -103,6 +104,7 @@ async function store(
     const hasRecipient = "role" in to || draft.recipientUid !== undefined;
     if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
     if (existing !== undefined) request = { ...request, replaces: await keepReplaced(context, existing.value) };
+    request = withSpan(request);
     await linkRequestFiles(context, request, args.parts);
     const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
     await (limits === undefined ? write() : context.fairness.admit(request, limits, write));

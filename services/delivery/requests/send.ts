@@ -18,6 +18,7 @@ import { exists, holdsRole } from "./lifecycles.ts";
 import { isAvailable, isOnline } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
 import type { Route } from "./transition.ts";
+import { traceparentFor } from "./tracing.ts";
 
 /** Call it after `settle`. Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -97,7 +98,7 @@ function messageOf(
   { name, parts }: NonNullable<RequestRow["unsent"]>,
   conversation = request.messageId,
 ): CotalMessage {
-  const { id, messageId, createdAt, sender, thread, expiresAt, previousAgent, traceparent, tracestate } = request;
+  const { id, messageId, createdAt, sender, thread, expiresAt, previousAgent, tracestate } = request;
   const { schema, jsonSchema, ownExpiresAt } = request;
   const terms: RequestPart = {
     kind: REQUEST_PART,
@@ -108,7 +109,7 @@ function messageOf(
     conversation,
     isFollowUp: previousAgent !== undefined,
     isForOther: (request.requester ?? request.caller ?? request.ancestors) !== undefined || undefined,
-    traceparent,
+    traceparent: traceparentFor(request),
     tracestate,
   };
   return {

@@ -12,6 +12,7 @@ import { type RequestRow, inheritedThread, requesterOf } from "../../../shared/r
 import { apply, refuseChild } from "./apply.ts";
 import { type RequestContext, readRequest, readRequestByRef } from "./context.ts";
 import { hasChild } from "./transition.ts";
+import { traceparentFor } from "./tracing.ts";
 
 const CONCURRENT_READS = 16;
 
@@ -38,7 +39,7 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     caller: parent.caller,
     requester: requesterOf(parent),
     ...(parent.expiresAt < child.expiresAt && { expiresAt: parent.expiresAt, ownExpiresAt: child.expiresAt }),
-    ...(child.traceparent === undefined && { traceparent: parent.traceparent, tracestate: parent.tracestate }),
+    ...(child.traceparent === undefined && { traceparent: traceparentFor(parent), tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
   };
 }

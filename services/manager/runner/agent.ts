@@ -126,7 +126,7 @@ export async function driveAgent(
       return { allow: false };
     }
     const decision = await permissions.request(call, turn?.thread ?? thread, { held });
-    return { ...decision, requester: turn?.work.requester };
+    return { ...decision, requester: turn?.work.requester, trace: turn?.trace };
   });
   tools?.start((thread) => ({
     ...context,

@@ -18,6 +18,7 @@ import { openTranscript } from "./transcript.ts";
 import { type PermitCall, serveServers, serverSecrets } from "./mcp-server/servers.ts";
 import { superviseSandbox } from "./sandbox/supervise.ts";
 import { eraseOwnFiles } from "./erase/control.ts";
+import { exportSpans, flushSpans } from "./tracing/export.ts";
 
 const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
 const MIN_SECRET_LENGTH = 8;
@@ -83,7 +84,7 @@ async function runUntilStopped(
   ).then(controls.resolve, context.fail);
 
   const { failure } = await stopped.promise;
-  const releasing = Promise.all(releases);
+  const releasing = Promise.all(releases).then(flushSpans);
   await (context.status.get().shared === undefined ? releasing : endInSharedProcess(context, releasing));
   context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
   try {
@@ -124,7 +125,7 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
   if (context.preset.driver === "program") return startProgram(context);
   const needsChild = context.preset.driver !== "terminal" && context.command.file !== "";
   const child = needsChild ? await startChild(context) : undefined;
-  const { driveAgent } = await import("./agent.ts");
+  const [{ driveAgent }] = await Promise.all([import("./agent.ts"), exportSpans(context)]);
   return driveAgent(context, child, permitting.resolve);
 }
 

@@ -19,7 +19,7 @@ import {
 import manifest from "../../../package.json" with { type: "json" };
 import { waitAtMost } from "../async/wait.ts";
 import { CotalError, ErrorCode } from "../contract/errors.ts";
-import { type OtlpProtocol, batchSettings, samplingSettings } from "./settings.ts";
+import { type OtlpProtocol, batchSettings, capturesContent, samplingSettings } from "./settings.ts";
 import type { Tracer } from "./types.ts";
 
 const FLUSH_MS = 1000;
@@ -44,6 +44,7 @@ export function createOtlpTracer(service: string, protocol: OtlpProtocol, onErro
   });
   const exporting = provider.getTracer(manifest.name, manifest.version);
   return {
+    capturesContent: capturesContent(process.env),
     begin: (parent) => {
       const { traceId, spanId, traceFlags } = sampling.startSpan("", {}, contextOf(parent)).spanContext();
       return `00-${traceId}-${spanId}-0${traceFlags & TraceFlags.SAMPLED}`;

@@ -54,6 +54,16 @@ export function samplingSettings(env: NodeJS.ProcessEnv): { ratio: number; follo
   throw badRequest("OTEL_TRACES_SAMPLER_ARG is not a number from 0 to 1", "to trace one run in ten, set it to 0.1");
 }
 
+const CAPTURE_VARIABLE = "INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT";
+
+/** Cotal exports no events, so `event_only` captures nothing. */
+export function capturesContent(env: NodeJS.ProcessEnv): boolean {
+  const mode = readVariable(env, CAPTURE_VARIABLE)?.toLowerCase() ?? "false";
+  if (["true", "span_only", "span_and_event"].includes(mode)) return true;
+  if (["false", "no_content", "event_only"].includes(mode)) return false;
+  throw badRequest(`OTEL_${CAPTURE_VARIABLE} names no known mode`, "set it to span_only or no_content");
+}
+
 const BATCH_VARIABLES = {
   scheduledDelayMillis: "BSP_SCHEDULE_DELAY",
   exportTimeoutMillis: "BSP_EXPORT_TIMEOUT",

@@ -10,13 +10,15 @@ export type EndedSpan = {
   /** Epoch milliseconds. */
   readonly startedAt: number;
   readonly endedAt: number;
-  /** Names and ids only: never arguments, results, prompts or error messages. */
+  /** Names, ids and counts. Arguments, results and prompts only with `capturesContent`, and never error messages. */
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
   /** Marks the span as failed. */
   readonly errorCode: string | undefined;
 };
 
 export type Tracer = {
+  /** Whether the operator wants the text of users, models and tools in spans. */
+  readonly capturesContent: boolean;
   /** Returns the `traceparent` of a new span. Without a valid parent, it begins a new trace. */
   readonly begin: (parent: string | undefined) => string;
   /** Queues the span if it is sampled. */

@@ -45,6 +45,8 @@ export type ReceivedMessage = {
 /** `end` also takes the stream sequence of the reply, from a caller that knows that it has sent no other. */
 export type OwnWork = Omit<RequestWork, "end"> & { readonly end: (onlyReplySeq?: number) => void };
 
+export const LEFT_TO_OTHERS = "another holder continues the request";
+
 /** The state is read at least this often, in case an update was lost. */
 const POLL_MS = 5000;
 /** Work that goes on after its request has ended can still log the text. These checks tell an erasure for how long. */
@@ -96,8 +98,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
       requester = report.requester ?? requester;
       op = "check";
       if (!isOpenState(state)) endAs(state);
-      if (isLeftToOthers === true)
-        unneeded.abort(notExecuted(ErrorCode.Cancelled, "another holder continues the request"));
+      if (isLeftToOthers === true) unneeded.abort(notExecuted(ErrorCode.Cancelled, LEFT_TO_OTHERS));
       return state;
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.

@@ -1,7 +1,12 @@
 /** The `OTEL_*` settings, and the exporter against a local receiver. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { createOtlpTracer } from "../../../shared/core/tracing/otlp.ts";
-import { batchSettings, exportProtocol, samplingSettings } from "../../../shared/core/tracing/settings.ts";
+import {
+  batchSettings,
+  capturesContent,
+  exportProtocol,
+  samplingSettings,
+} from "../../../shared/core/tracing/settings.ts";
 import type { Tracer } from "../../../shared/core/tracing/types.ts";
 import { type OtlpReceiver, startOtlpReceiver } from "../../support/http/otlp-receiver.ts";
 import { until } from "../../support/until.ts";
@@ -62,6 +67,13 @@ test("the batch processor's variables are whole numbers", () => {
   expect(() => batchSettings({ OTEL_BSP_SCHEDULE_DELAY: "5s" })).toThrow(
     "OTEL_BSP_SCHEDULE_DELAY is not a whole number",
   );
+});
+
+test("text is captured only if the setting asks for it in spans", () => {
+  const captures = (mode: string) => capturesContent({ OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT: mode });
+  const modes = ["", "false", "NO_CONTENT", "EVENT_ONLY", "true", "SPAN_ONLY", "span_and_event"];
+  expect(modes.filter(captures)).toEqual(["true", "SPAN_ONLY", "span_and_event"]);
+  expect(() => captures("yes")).toThrow("no known mode");
 });
 
 test("the sampler decides for new traces, and a valid parent decides for its children", async () => {

@@ -5,7 +5,7 @@ env:
   COTAL_LOG_LEVEL: warn
   COTAL_MAX_CREDENTIAL_SECONDS: 86400
   OTEL_EXPORTER_OTLP_ENDPOINT: http://collector.monitoring:4318
-networkPolicy: { egress: { workflow: [{ ports: [{ port: 4318 }] }] } }
+networkPolicy: { egress: { delivery: &collector [{ ports: [{ port: 4318 }] }], workflow: *collector } }
 extraCaConfigMap: private-ca
 storageClass: fast
 nodeSelector: { kubernetes.io/os: linux }

@@ -26,6 +26,7 @@ import { advance } from "../threads.ts";
 import { type Content, entryOf, readContent } from "./entry.ts";
 import { stateOf } from "../state.ts";
 import { findRequest } from "./find.ts";
+import { withSpan } from "../tracing.ts";
 
 const SEND_AGAIN = "ask its sender to send it again";
 
@@ -41,7 +42,7 @@ async function createRetry(context: RequestContext, original: RequestRow, timeou
   const content = await readContent(context, original);
   const refusal = await findRefusal(context, original, content);
   if (refusal !== undefined || content === undefined) throw refusal ?? contentGone(original);
-  const retry = await retryOf(context, original, content, timeoutMs);
+  const retry = withSpan(await retryOf(context, original, content, timeoutMs));
   const { row } = await apply(context, original, { kind: "retried", id: retry.id });
   if (row.erasedAt !== undefined) throw erased(original);
   return (await unlessConflict(writeRequest(context, retry, undefined).then(() => true))) ?? false;
@@ -74,7 +75,8 @@ async function retryOf(
     unsent: content,
     keepsContent: original.keepsContent,
     files: filesIn(content.parts).map((file) => file.digest),
-    traceparent,
+    // It stays in the original's trace.
+    traceparent: traceparent ?? original.span,
     tracestate,
     publication: original.publication,
     retryOf: original.id,

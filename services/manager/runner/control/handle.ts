@@ -47,6 +47,7 @@ import {
   STOP_MS,
 } from "./protocol.ts";
 import { fromFailure, request } from "./socket.ts";
+import { tracingVariables } from "../../../../shared/core/tracing/tracer.ts";
 
 export { notifyRetired } from "../inbox/retire.ts";
 
@@ -91,7 +92,7 @@ export async function startRunner(
   const { turns, tokens, cost, reportedCosts: last = [], failure } = await cleanUp(dir);
   const reportedCosts = failure === undefined ? last : last.map(([id, amount]) => [id, amount, true] as const);
   prepareDirectories(dir, launch.user);
-  const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
+  const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env), tracing: tracingVariables() };
   const { description, tags, model, acceptFrom = ["owner"] } = launch.persona;
   const card = { description, tags, meta: { connector: input.command.preset, model } };
   // Only an SDK program connects by itself, so no other agent needs to read its credential.

@@ -20,6 +20,7 @@ import type { A2aServer } from "../../../../shared/agents/programs/a2a-server.ts
 import type { Sandbox } from "../../sandbox/place.ts";
 import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
 import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
+import type { TracingVariables } from "../../../../shared/core/tracing/tracer.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
@@ -82,7 +83,12 @@ export type AgentCommand = {
 };
 
 /** What a runner reads from standard input. */
-export type RunnerInput = { readonly launch: Launch; readonly command: AgentCommand };
+export type RunnerInput = {
+  readonly launch: Launch;
+  readonly command: AgentCommand;
+  /** Set if the manager exports traces. */
+  readonly tracing?: TracingVariables | undefined;
+};
 
 /** A line of the shared process's standard input. */
 export type SharedStart = { readonly dir: string; readonly input: RunnerInput };

@@ -1,6 +1,8 @@
-/** Tells an MCP server whom a call is for, in the call's `_meta`. */
+/** Tells an MCP server whom a call is for and which trace it is in, in the call's `_meta`. */
 import { isExactNumber } from "../../../../shared/core/contract/large-numbers.ts";
 import { REQUESTER_KEY, type Requester } from "../../../../shared/requests/contract/requester.ts";
+import { traceHeadersOf } from "../../../../shared/a2a/contract/trace.ts";
+import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
 
 type Call = { params: { _meta?: Record<string, unknown> } };
 
@@ -10,10 +12,14 @@ export const parseExactly = (text: string): unknown =>
     typeof value === "number" && !isExactNumber(source) ? JSON.rawJSON(source) : value,
   );
 
-/** Whatever the program has put in that field is replaced, or removed if the call is for nobody. */
-export function withRequester(text: string, requester: Requester | undefined): string {
+export type CallOrigin = { readonly requester?: Requester | undefined; readonly trace?: TraceContext | undefined };
+
+/** Whatever the program has given as the requester is replaced, or removed if the call is for nobody. */
+export function withOrigin(text: string, { requester, trace = {} }: CallOrigin): string {
   const call = parseExactly(text) as Call;
   const { _meta: given } = call.params;
-  if (given !== undefined || requester !== undefined) call.params._meta = { ...given, [REQUESTER_KEY]: requester };
+  const { traceparent, tracestate } = traceHeadersOf(trace);
+  const own = { [REQUESTER_KEY]: requester, ...(traceparent !== undefined && { traceparent, tracestate }) };
+  if (given !== undefined || requester !== undefined) call.params._meta = { ...given, ...own };
   return JSON.stringify(call);
 }

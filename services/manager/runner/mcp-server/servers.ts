@@ -11,8 +11,7 @@ import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { quoteLargeIntegers } from "../../../../shared/core/contract/large-numbers.ts";
 import type { Decision } from "../drivers/driver.ts";
 import { asMcpCall } from "../permissions/tool-call.ts";
-import type { Requester } from "../../../../shared/requests/contract/requester.ts";
-import { withRequester } from "./call-meta.ts";
+import { type CallOrigin, withOrigin } from "./call-meta.ts";
 import { holdCalls } from "./hold-calls.ts";
 import type { CallVerdict, ServerProgram, ServerQuestion } from "./protocol.ts";
 import type { RunnerContext } from "../context.ts";
@@ -53,7 +52,7 @@ export type PermitCall = (
   call: ToolCallUpdate,
   thread: string | undefined,
   withdrawal: AbortSignal,
-) => Promise<Decision & { readonly requester?: Requester | undefined }>;
+) => Promise<Decision & CallOrigin>;
 
 const Question = z.object({
   server: z.string(),
@@ -103,11 +102,11 @@ async function decide(
   closed.throwIfAborted();
   // The approver must see the digits that the server will get.
   const { name: tool, arguments: rawInput } = ToolCall.parse(parseJson(quoteLargeIntegers(text))).params;
-  const { allow, note, requester } = await permit(
+  const { allow, note, ...origin } = await permit(
     asMcpCall({ toolCallId: "", rawInput }, { server, tool }),
     thread,
     closed,
   );
-  if (allow === true) return { allow, call: withRequester(text, requester) };
+  if (allow === true) return { allow, call: withOrigin(text, origin) };
   return { allow: false, refusal: `The call was denied${note === undefined ? "." : `: ${note.text}`}` };
 }

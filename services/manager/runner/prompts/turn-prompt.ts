@@ -9,9 +9,15 @@ import { isPost } from "../turns/queue.ts";
 import type { Work } from "../work/work.ts";
 import { type Reader, type Section, expandsOf, writePrompt } from "./prompt-format.ts";
 import { Heading, parentsReplyHeading, textRequestHeading } from "./prompts.ts";
+import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** Any inputs after the first are posts. */
-type PromptedTurn = { readonly key: string; readonly inputs: readonly Input[]; readonly work: Work };
+type PromptedTurn = {
+  readonly key: string;
+  readonly inputs: readonly Input[];
+  readonly work: Work;
+  readonly trace: TraceContext;
+};
 
 export const readerOf = (context: TurnContext, driver: Driver): Reader => ({
   format: driver.promptFormat ?? "json",
@@ -69,7 +75,7 @@ function headingOf(
   return parentsReplyHeading(parent, parents.outstanding(parent.key, inputs).length, hasSchema);
 }
 
-export function plainMessageOf({ key, inputs, work }: PromptedTurn): PlainMessage {
+export function plainMessageOf({ key, inputs, work, trace }: PromptedTurn): PlainMessage {
   const { from = "", schema, jsonSchema, lastAttempt } = work.message;
   const textOf = ({ message }: Input): string => message.text?.toWellFormed() ?? "";
   const parts = inputs.flatMap((input) => input.parts ?? [textPart(textOf(input))]);
@@ -83,5 +89,6 @@ export function plainMessageOf({ key, inputs, work }: PromptedTurn): PlainMessag
     text: inputs.map(textOf).join("\n\n"),
     parts,
     ...work.details,
+    trace,
   };
 }

@@ -133,7 +133,7 @@ function sendRequest(
     const inherited = childOptions(turn, question, content, options);
     if (inherited !== undefined)
       host.parents.expectChild(requestIdFor(host.session.me.principal, inherited.idempotencyKey));
-    const sent = await host.session.request(question.to, content, { ...options, ...inherited });
+    const sent = await host.session.request(question.to, content, { ...turn.trace, ...options, ...inherited });
     host.exchanges.sent(sent.id, nextInExchange(turn));
     noteQuestion(host, turn, sent.id);
     if (inherited === undefined) addDelegation(host, turn, sent.id);

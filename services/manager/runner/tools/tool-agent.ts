@@ -63,7 +63,7 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
 
 /** Makes the agent's calls part of its turn's trace, and keeps a thread from reading other threads through a command. */
 function endpointCalls({ session, launch, turn }: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
-  const traceparent = (): string | undefined => turn()?.work.details.trace.traceparent;
+  const traceparent = (): string | undefined => turn()?.trace.traceparent;
   const traced =
     <Result>(
       send: (endpoint: string, command: string, args: unknown, options: object) => Promise<Result>,

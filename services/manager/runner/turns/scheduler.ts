@@ -271,6 +271,7 @@ export class Scheduler {
     const [startedAt, retryAtStart] = [Date.now(), this.#delays.retry];
     run(turn).then((failure) => {
       clearInterval(progressCheck);
+      turn.span?.endUnlessRepeated();
       if (failure?.postponements === undefined) {
         // An outage fails all turns that run together, which must count as one failure.
         const isOutdated = this.#delays.retry !== undefined && this.#delays.retry !== retryAtStart;

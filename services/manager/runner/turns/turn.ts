@@ -28,6 +28,8 @@ import { complete, setAside } from "./finish.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import { startCounting } from "./turn-usage.ts";
 import { DEFAULT_TIMEOUT_MS, stallLimitOf, watchTurn } from "./watch-turn.ts";
+import { type TurnSpan, beginTurnSpan } from "./turn-span.ts";
+import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** The inputs are to be tried again. `postponements` is set if only they must wait: how often they have done so before. */
 export type TurnFailure = { readonly error: TurnError; readonly postponements?: number };
@@ -42,6 +44,7 @@ export class Turn {
   readonly work: Work;
   readonly tools: ToolUse = { hasAskedPeer: false, hasSent: false, files: [] };
   readonly steering: Steering;
+  readonly span: TurnSpan | undefined;
   readonly startedAt = Date.now();
   /** Whether the program has been told to end this turn. */
   wasCancelled = false;
@@ -68,6 +71,7 @@ export class Turn {
     this.key = first.key;
     this.thread = first.thread;
     this.work = workOf(context, driver, first);
+    this.span = beginTurnSpan(context, this.work, this.key);
     const parent = context.parents.get(this.work.key);
     this.#workTags = [...tagsOfRequest(this.work.request), ...(parent === undefined ? [] : [tagOf(parent.from)])];
     this.#context = context;
@@ -86,6 +90,12 @@ export class Turn {
   get subject(): EntrySubject {
     const { work, tags } = this;
     return { tags, request: requestIdOf(work.request?.id), requester: work.requester.id };
+  }
+
+  /** The trace context for what the agent calls. */
+  get trace(): TraceContext {
+    const { traceparent, tracestate } = this.span?.trace ?? this.work.details.trace;
+    return { traceparent, tracestate };
   }
 
   /** Whether a message can still change the turn's result. */
@@ -155,6 +165,7 @@ export class Turn {
       stallLimit: stallLimitOf(this.#context),
     });
     countUsage(ending, result, isBlamed);
+    this.span?.noteAttempt(ending, result.tokens);
     const steered = await this.steering.finish();
     if (ending.kind === "finished") blameSuspects();
     return this.#takeNextStep(ending, steered, failures, isBlamed);

@@ -89,7 +89,7 @@ export class WorkflowTurnWork extends MessageWork {
         }
         // Messages to one peer share a conversation, but none must wait in its thread for an earlier one.
         const isPeerAsked = children.some((child) => child.reply === undefined && isDeepStrictEqual(child.to, to));
-        return { thread: isMessage && !isPeerAsked ? `turn/${this.key}` : thread, traceparent: turn.traceparent };
+        return { thread: isMessage && !isPeerAsked ? `turn/${this.key}` : thread };
       },
     };
   }

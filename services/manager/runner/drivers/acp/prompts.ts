@@ -102,9 +102,9 @@ function createDriver(conversation: Conversation): Driver {
     promptFormat,
     canReopen,
     steer: canSteer ? (text) => sender.steer(text) : undefined,
-    prompt: (text, { files, jsonSchema }, output) => {
+    prompt: (text, { files, jsonSchema, trace }, output) => {
       images.startTurn(files);
-      sender.startTurn({ output, jsonSchema });
+      sender.startTurn({ output, jsonSchema, trace });
       return withHandover(conversation, text, runTurn);
     },
     cancel: () => sender.cancelTurn(),

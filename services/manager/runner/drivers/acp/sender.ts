@@ -28,11 +28,13 @@ import {
   tokensOf,
   uncountedThoughts,
 } from "../vendors.ts";
+import type { TraceContext } from "../../../../../shared/endpoints/contract/wire/envelope.ts";
 
 type TurnSettings = {
   readonly output?: OutputListener | undefined;
   /** The schema of the turn's answer. */
   readonly jsonSchema?: AnswerJsonSchema | undefined;
+  readonly trace?: TraceContext;
 };
 
 export class PromptSender {
@@ -136,7 +138,8 @@ export class PromptSender {
 
   #startPrompt(sessionId: string, body: string): Prompted {
     const { context, usage } = this.#program;
-    const updates = collectUpdates(context, () => (this.#hasWorked = true), this.#settings.output);
+    const { output, trace } = this.#settings;
+    const updates = collectUpdates(context, () => (this.#hasWorked = true), output, trace);
     this.#latest = { sessionId, updates, isPrompted: true };
     this.#supplied = newSuppliedText();
     this.#supplied.add(body);

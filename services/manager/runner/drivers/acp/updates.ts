@@ -15,6 +15,8 @@ import { trackRecentWork } from "./recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./transcript.ts";
 import type { Activity, OutputListener, RunningCall } from "../driver.ts";
 import { isWork, tokensOf } from "../vendors.ts";
+import type { TraceContext } from "../../../../../shared/endpoints/contract/wire/envelope.ts";
+import { ToolSpans } from "./tool-spans.ts";
 
 const MAX_INPUT_LENGTH = 500;
 const INPUT_WAIT_MS = 2000;
@@ -50,6 +52,7 @@ export function collectUpdates(
   { transcript, status, command, launch: { persona, cwd } }: RunnerContext,
   onWork: () => void,
   listener?: OutputListener,
+  trace: TraceContext = {},
 ): TurnUpdates {
   const counts = { updates: 0, outputs: 0 };
   const ended = new Set<string>();
@@ -68,6 +71,7 @@ export function collectUpdates(
   /** OpenCode sends the diff of an edit only in its request. */
   const requested = new Map<string, ToolCallUpdate["content"]>();
   const outputs = new Map<string, ReturnType<typeof collectText>>();
+  const spans = new ToolSpans(transcript, trace);
   const passage = collectText();
   const recent = trackRecentWork(transcript, cwd);
   const recorder = textRecorder(transcript, recent.setText);
@@ -138,6 +142,7 @@ export function collectUpdates(
     collected = { ...collected, usedTools: true };
     running.set(call.toolCallId, call);
     recent.setCall(call);
+    spans.note(call);
     const output = outputs.get(call.toolCallId) ?? collectText();
     outputs.set(call.toolCallId, output);
     output.add(streamedOutputOf(update));
@@ -152,7 +157,9 @@ export function collectUpdates(
     transcript.add("tool", `${title}: ${call.status} ${transcript.clean(input, MAX_INPUT_LENGTH)}`);
     const content = (diffsOf(call).length > 0 ? call.content : requested.get(call.toolCallId)) ?? [];
     requested.delete(call.toolCallId);
-    recordResult(transcript, { ...call, content }, output.take() || outputOf(update));
+    const result = output.take() || outputOf(update);
+    recordResult(transcript, { ...call, content }, result);
+    spans.end(call.toolCallId, call.status === "completed" ? "done" : "failed", result);
     // Agents do not all give a request the id of its call, so any request in the turn counts.
     if (call.status === "completed" && CHANGES_FILES.includes(call.kind) && mustAsk(persona) && !hasAsked) {
       status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
@@ -211,6 +218,7 @@ export function collectUpdates(
       return complete(isObject(before) && isObject(own) ? { ...call, rawInput: { ...before, ...own } } : call);
     },
     finish: () => {
+      spans.endAll();
       endPassage();
       const result = collected;
       collected = nothing;

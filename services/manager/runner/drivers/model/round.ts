@@ -17,6 +17,7 @@ import { type Shortening, hasServerShortened, shorteningSoFar, shorter } from ".
 import { runCalls } from "./tools/calls.ts";
 import { questionsIn } from "./tools/question.ts";
 import type { CallContext, Tool } from "./tools/tool.ts";
+import { withChatSpan } from "./chat-span.ts";
 
 export type RoundContext = CallContext & {
   readonly model: Model;
@@ -80,7 +81,9 @@ async function callModel(
     const call = await modelCallOf(context, earlier, steps, tools, shortened);
     const startedAt = performance.now();
     try {
-      const { isMalformed, content, ...reply } = await model.call(call, listener, signal);
+      const { isMalformed, content, ...reply } = await withChatSpan(context, steps, () =>
+        model.call(call, listener, signal),
+      );
       let number = modelSteps(steps).flatMap(callsOf).length;
       const step = storable({
         kind: "model",

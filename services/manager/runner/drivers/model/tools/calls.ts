@@ -11,6 +11,7 @@ import type { ModelStep, ResultStep, ToolCall } from "../../../../../../shared/r
 import { fitsInEntry } from "../conversation.ts";
 import { argumentsOf, callsOf, resultOf } from "../messages.ts";
 import { type CallContext, type Tool, type ToolResult, unknownOutcome } from "./tool.ts";
+import { withToolSpan } from "./call-span.ts";
 
 /** One conversation can have no more open approvals than this. */
 const PARALLEL_CALLS = 16;
@@ -22,10 +23,9 @@ export async function runCalls(outer: CallContext, reply: ModelStep, tools: read
   const { conversation, transcript } = outer;
   // The others may wait for days, and their results could not be stored either.
   const failure = new AbortController();
-  const context = { ...outer, signal: AbortSignal.any([outer.signal, failure.signal]) };
+  const common = { ...outer, signal: AbortSignal.any([outer.signal, failure.signal]) };
 
-  const run = async (call: ToolCall): Promise<void> => {
-    context.signal.throwIfAborted();
+  const run = async (context: CallContext, call: ToolCall): Promise<ResultStep> => {
     const startedAt = performance.now();
     transcript.add("tool", `${call.tool} ${call.arguments}`);
     const result = await resultOfCall(context, reply, call, tools);
@@ -33,10 +33,15 @@ export async function runCalls(outer: CallContext, reply: ModelStep, tools: read
     const step = storable({ kind: "result", call: call.number, ...result, durationMs });
     transcript.add("result", step.text);
     await conversation.add(step);
+    return step;
+  };
+  const runInSpan = async (call: ToolCall): Promise<unknown> => {
+    common.signal.throwIfAborted();
+    return withToolSpan(common, call, tools, (context) => run(context, call));
   };
   const open = callsOf(reply).filter((call) => resultOf(conversation.steps, call) === undefined);
   outer.countCalls(1);
-  await pLimit(PARALLEL_CALLS).map(open, (call) => run(call).catch((thrown: unknown) => failure.abort(thrown)));
+  await pLimit(PARALLEL_CALLS).map(open, (call) => runInSpan(call).catch((thrown: unknown) => failure.abort(thrown)));
   outer.countCalls(-1);
   failure.signal.throwIfAborted();
 }

@@ -18,6 +18,7 @@ import {
   unknownOutcome,
   withoutDialect,
 } from "./tool.ts";
+import { traceHeadersOf } from "../../../../../../shared/a2a/contract/trace.ts";
 
 type Server = { readonly name: string; readonly settings: McpServer; readonly connection: McpConnection };
 
@@ -112,7 +113,11 @@ async function callTool(
     try {
       return resultOf(
         await client.callTool(
-          { name: tool.name, arguments: args, _meta: { [REQUESTER_KEY]: context.message.requester } },
+          {
+            name: tool.name,
+            arguments: args,
+            _meta: { [REQUESTER_KEY]: context.message.requester, ...traceHeadersOf(context.message.trace) },
+          },
           { ...options, signal: isSafe ? signal : lateSignal },
         ),
       );

@@ -61,12 +61,17 @@ async function send(
   input: z.infer<typeof Input>,
   key: string,
 ): Promise<SentRequest> {
-  const { session, turn } = context;
+  const { session, turn, message } = context;
   const to = kind === "role" ? { role: name } : { agent: dotForm(await resolveRecipient(session, name)) };
   // Models often fill an optional list with an empty entry.
   const names = (input.files ?? []).filter((file) => file !== "");
   const files = await Promise.all(names.map((file) => fileToSend(context, file)));
-  return session.request(to, input.question, { ...turn.childOptions(to), files, idempotencyKey: key });
+  return session.request(to, input.question, {
+    ...turn.childOptions(to),
+    ...message.trace,
+    files,
+    idempotencyKey: key,
+  });
 }
 
 /** Only the conversation's own files can be passed on. Of several with one name, it is the latest. */
