@@ -1,7 +1,7 @@
 /**
  * Backs up a running space.
  *
- * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, requests, conversations,
+ * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, totals, requests, conversations,
  * consumers, memberships, fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
  * files, settings, read lists, ledger, A2A callers.
  *
@@ -50,6 +50,7 @@ import { digestFile, writeLines } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { REQUEST_TOTALS_FILE, requestTotalsLines } from "./request-totals.ts";
 import { ROLE_LIMITS_FILE, roleLimitLines } from "./role-limits.ts";
 import { SERVICE_GRANTS_FILE, serviceGrantLines } from "./service-grants.ts";
 import { PUBLICATIONS_FILE, publicationLines } from "./publications.ts";
@@ -94,6 +95,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   await write(SERVING_FILE, servingLines(nc, space));
   // A waiting step reads posts from a stored sequence. Save runs first, so that the saved posts reach that sequence.
   await write(WORKFLOWS_FILE, workflowLines(nc, space));
+  // The totals come before the requests, from which a restored space completes them.
+  await write(REQUEST_TOTALS_FILE, requestTotalsLines(nc, space));
   // A request refers to its messages by sequence, so it is saved before them too.
   await write(REQUESTS_FILE, requestLines(nc, space));
   await write(CONVERSATIONS_FILE, conversationLines(nc, space));

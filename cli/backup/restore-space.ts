@@ -57,6 +57,7 @@ import { restoreFiles } from "./files.ts";
 import { restoreRoleLimits } from "./role-limits.ts";
 import { restoreServiceGrants } from "./service-grants.ts";
 import { restorePublications } from "./publications.ts";
+import { restoreRequestTotals } from "./request-totals.ts";
 import { restoreRequests } from "./requests.ts";
 import { restoreServing } from "./serving.ts";
 import { restoreWorkflows } from "./workflows.ts";
@@ -119,6 +120,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await restoreServing(nc, folder, manifest, specs);
   await ensureStreams(nc, specs);
   await restoreWorkflows(nc, folder, manifest, plan);
+  await restoreRequestTotals(nc, folder, manifest);
   await restoreRequests(nc, folder, manifest, plan);
   await restoreConversations(nc, folder, manifest, plan);
   await restorePublications(nc, folder, manifest);

@@ -3,8 +3,10 @@ import { z } from "zod";
 import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/requests/contract/admin.ts";
 import { RequestHealth } from "../../shared/requests/contract/health.ts";
 import { RequestState } from "../../shared/requests/contract/requests.ts";
+import { TotalsQuery } from "../../shared/requests/contract/totals.ts";
 import { Remainder } from "../../shared/spaces/contract/erasure.ts";
 import { RequestTree } from "../requests/operator/tree-shape.ts";
+import { TotalsReport } from "../requests/totals/report.ts";
 
 /** An `ErasureReport`, whose `removed` has texts such as "2 files". */
 const Erasure = z.object({
@@ -26,6 +28,7 @@ export const OPERATOR_REQUESTS = {
     result: z.object({ health: RequestHealth.optional(), messages: z.array(z.string()) }),
   },
   tree: { args: z.strictObject({ id: z.string().max(200) }), result: RequestTree },
+  totals: { args: TotalsQuery, result: TotalsReport },
   /** The state is `cancelled` unless the request had already ended. */
   cancel: { args: RetryArgs.pick({ id: true }), result: z.object({ state: RequestState }) },
   retry: { args: RetryArgs, result: Retried },

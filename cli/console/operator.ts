@@ -9,6 +9,7 @@ import { erase } from "../requests/erase/erase.ts";
 import { checkRequests } from "../requests/doctor.ts";
 import { cancelRequest, listRequests, retryRequest } from "../requests/operator/connection.ts";
 import { readTree } from "../requests/operator/tree.ts";
+import { readTotalsReport } from "../requests/totals/read.ts";
 import type { ProjectRequest } from "./messages.ts";
 import {
   OPERATOR_REQUESTS,
@@ -37,6 +38,7 @@ const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
     return { health, messages: results.map(({ message }) => message) };
   },
   tree: (call, { id }) => readTree(call, id),
+  totals: readTotalsReport,
   cancel: async (call, { id }) => ({ state: (await cancelRequest(call, id)).state }),
   retry: retryRequest,
   erase: async (call, { id }) => {

@@ -16,6 +16,7 @@ import { Inbox } from "./inbox/inbox.tsx";
 import logo from "./logo.svg";
 import { RequestList } from "./request-admin/list.tsx";
 import { RequestView } from "./request-admin/request.tsx";
+import { RequestTotals } from "./request-admin/totals.tsx";
 import { RunList } from "./runs/list.tsx";
 import { RunView } from "./runs/run.tsx";
 import { Empty } from "./ui/elements.tsx";
@@ -119,6 +120,7 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
     case "approvals":
       return id === undefined ? <Approvals live={approvals} /> : <ApprovalView key={id} id={id} live={approvals} />;
     case "requests":
+      if (id === "usage") return <RequestTotals me={me} />;
       return id === undefined ? <RequestList me={me} /> : <RequestView key={id} id={id} me={me} />;
     case "runs":
       return id === undefined ? <RunList me={me} /> : <RunView key={id} runId={id} me={me} approvals={waiting} />;

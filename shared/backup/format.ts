@@ -9,7 +9,7 @@
  * - `goals.jsonl`: each decision on a submission, and its result.
  * - `markers.jsonl`: the fan-out position of each member group.
  * - `a2a-callers.jsonl`, `conversations.jsonl`, `files.jsonl`, `publications.jsonl`, `requests.jsonl`,
- *   `role-limits.jsonl`, `service-grants.jsonl`, `serving.jsonl`, `workflows.jsonl`: see their sources in `cli/backup`.
+ *   `request-totals.jsonl`, `role-limits.jsonl`, `service-grants.jsonl`, `serving.jsonl`, `workflows.jsonl`: see their sources in `cli/backup`.
  *
  * Invariants
  * 1. The manifest has a digest of every file, and one of its own content.

@@ -43,6 +43,8 @@ const RECORD_FAMILIES = [
   "a2atask",
   "publication",
   "rolelimits",
+  "requsage",
+  "reqsums",
   "a2akey",
   "a2asecret",
 ] as const;

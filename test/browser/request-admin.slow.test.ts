@@ -1,4 +1,5 @@
 /** The operator's view of everyone's requests in the console. */
+import { readFile } from "node:fs/promises";
 import { beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { approvalsOf } from "../../shared/sdk/index.ts";
@@ -105,6 +106,9 @@ test("only the operator's console can cancel another sender's request", async ()
   for (const name of ["requestTree", "cancelAnyRequest", "retryRequest", "eraseRequest"])
     expect(await statusOf(`/api/${name}`, await headersOf(admin), { id: request.id })).toBe(403);
   expect(await statusOf("/api/requestList", await headersOf(admin), { limit: 1 })).toBe(403);
+  const query = { from: "2027-01-01", to: "2027-01-02", by: [] };
+  expect(await statusOf("/api/requestTotals", await headersOf(admin), query)).toBe(403);
+  expect(await statusOf("/api/requestTotals", await headersOf(page), query)).toBe(200);
   expect(await request.status()).toMatchObject({ state: "waiting" });
 
   await page.goto(`/requests/${request.id}`);
@@ -130,4 +134,27 @@ test("erasing needs a confirmation, and names what it cannot reach", async () =>
   const [list, retry] = [await space.run("task", "list"), await space.run("task", "retry", id)];
   expect(list.out).toMatch(new RegExp(`^${id} .*\\[erased\\]$`, "m"));
   expect(retry.err).toContain("it has been erased");
+});
+
+test("the totals are grouped by requester, role or day, and can be downloaded", async () => {
+  await space.json("actor", "grant", "pricer", "--role", "pricing");
+  const credentials = signedIn({ actor: "pricer", state: space.state });
+  const pricer = await space.sessions.own({ credentials, role: "pricing" });
+  pricer.onRequest(({ text }) => ({ text, usage: { tokens: 600, cost: { amount: 0.1, currency: text } } }));
+  for (const currency of ["USD", "USD", "USD", "<img src=x>"])
+    await (await alice.request({ role: "pricing" }, currency)).result();
+
+  await page.goto("/requests");
+  await page.getByRole("link", { name: "Usage" }).click();
+  await page.getByLabel("Role", { exact: true }).fill("pricing");
+  await expectText(page, "tr", /alice\s*4\s*2,400\s*0\.10 <img src=x>, 0\.30 USD/);
+  await click(page, "By day");
+  await expectText(page, "tr", /\d{4}-\d\d-\d\d.*USD/);
+  await click(page, "By role");
+  await expectText(page, "tr", /pricing\s*4\s*2,400/);
+  await expectAccessible();
+
+  const [download] = await Promise.all([page.waitForEvent("download"), click(page, "Download JSON")]);
+  const { groups } = JSON.parse(await readFile(await download.path(), "utf8"));
+  expect(groups).toMatchObject([{ role: "pricing", requests: 4, costs: [{ amount: 0.1 }, { amount: 0.3 }] }]);
 });

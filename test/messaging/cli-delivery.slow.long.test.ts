@@ -69,6 +69,7 @@ describe("cotal up", () => {
           "request-retry",
           "request-show",
           "request-status",
+          "request-totals",
           "requests-waiting",
           "role-limits",
           "role-limits-set",

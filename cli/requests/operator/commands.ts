@@ -6,6 +6,7 @@ import { type Exit, UsageError } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type ResultOptions, printCancellation, printRequest } from "../result.ts";
+import { addUsageCommand } from "../totals/command.ts";
 import { addListCommand } from "./list.ts";
 import { cancelRequest, readStatus, retryRequest, withOperator } from "./connection.ts";
 import { addShowCommand } from "./show.ts";
@@ -18,6 +19,7 @@ const POLL_MS = 500;
 export function addOperatorCommands(task: Command): void {
   addListCommand(task);
   addShowCommand(task);
+  addUsageCommand(task);
   const retryCommand = task
     .command("retry <id>")
     .description("Send a failed, expired or cancelled request again, in its sender's name. For the operator.")

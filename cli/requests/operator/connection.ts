@@ -18,6 +18,7 @@ import {
   type TaskWork,
 } from "../../../shared/requests/contract/admin.ts";
 import { type RequestStatus, statusOfReport } from "../../../shared/requests/contract/status.ts";
+import type { TotalsArgs, TotalsPage } from "../../../shared/requests/contract/totals.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { adminCredentials, isOperator } from "../../identity/identity.ts";
@@ -72,6 +73,9 @@ export const showRequest = (call: Call, id: string): Promise<RequestDetails> =>
 
 export const readTaskWork = (call: Call, id: string): Promise<TaskWork> =>
   callBuiltin(call, REQUEST_ADMIN_CLUSTER, "request-of-task", { id }, DEADLINE);
+
+export const readTotalsPage = (call: Call, args: TotalsArgs): Promise<TotalsPage> =>
+  callBuiltin(call, REQUEST_ADMIN_CLUSTER, "request-totals", withoutUnset(args), DEADLINE);
 
 export const readStatus = async (call: Call, id: string): Promise<RequestStatus> =>
   statusOfReport(await callBuiltin(call, REQUEST_ADMIN_CLUSTER, "request-status", { id }, DEADLINE));

@@ -42,7 +42,7 @@ export function addListCommand(task: Command): void {
   handle<Options>(command, list);
 }
 
-function parseRole(text: string): string {
+export function parseRole(text: string): string {
   if (ROLE_TOKEN.test(text)) return text;
   throw new UsageError(`--role takes a role's name, not ${JSON.stringify(text)}`);
 }
@@ -52,7 +52,7 @@ function parseThread(text: string): string {
   throw new UsageError(`--thread takes a name of 1 to ${REQUEST_LIMITS.nameLength} characters`);
 }
 
-function actorOption(name: string): (text: string) => string {
+export function actorOption(name: string): (text: string) => string {
   return (text) => {
     const actor = text.replace(/^@/, "");
     if (isActorPattern(actor)) return actor;

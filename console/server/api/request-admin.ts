@@ -25,6 +25,7 @@ export function askOperator<Name extends OperatorRequestName>(
 export const REQUEST_ADMIN = {
   requestList: askOperator("list"),
   requestTree: askOperator("tree"),
+  requestTotals: askOperator("totals"),
   cancelAnyRequest: askOperator("cancel"),
   retryRequest: askOperator("retry"),
   eraseRequest: askOperator("erase"),

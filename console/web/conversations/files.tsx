@@ -5,9 +5,7 @@ import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import { post } from "../data/api.ts";
 import { useAction } from "../data/live.ts";
 import { Problem } from "../ui/elements.tsx";
-
-/** The browser has started to save the file by then. */
-const REVOKE_MS = 60_000;
+import { saveFile } from "../ui/save-file.ts";
 
 export function Files({ files }: { files: readonly ArtifactPart[] }): VNode | null {
   const { run, error, isBusy } = useAction();
@@ -43,12 +41,7 @@ async function download(file: ArtifactPart): Promise<void> {
   // Behind a proxy, a response that the server broke off can look complete.
   if (bytes === undefined || (await digestOf(bytes)) !== file.digest)
     throw new Error("the download was interrupted, or the file does not match its message");
-  const link = document.createElement("a");
-  // With the sender's media type, the file could open as a page of this origin.
-  link.href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
-  link.download = safeFileName(file.name);
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), REVOKE_MS);
+  saveFile(safeFileName(file.name), bytes);
 }
 
 async function digestOf(bytes: ArrayBuffer): Promise<string> {

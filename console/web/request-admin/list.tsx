@@ -22,7 +22,7 @@ const AGES = { "15": "Last 15 minutes", "60": "Last hour", "1440": "Last day" };
 const NAMES = { role: "Role", agent: "Agent", sender: "Sender", thread: "Thread" };
 
 /** Changing a filter returns to the first page. */
-function setParam(name: string, value: string): void {
+export function setParam(name: string, value: string): void {
   const url = new URL(location.href);
   url.searchParams.delete("cursor");
   if (value === "") url.searchParams.delete(name);
@@ -56,6 +56,7 @@ export function RequestList({ me }: { me: Me }): VNode {
     <>
       <Header title="Requests" detail="From every sender, the most recently changed first">
         <Choices label="State" options={STATES} {...control("state")} />
+        <a href={pathOf("requests", "usage")}>Usage</a>
       </Header>
       <div class="page">
         <div class="row request-filters">

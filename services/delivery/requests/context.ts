@@ -17,6 +17,7 @@ import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
+import type { Totals } from "./totals/types.ts";
 
 export type Lifecycle = { readonly uid: string; readonly role: string | undefined };
 
@@ -73,6 +74,7 @@ export type RequestContext = {
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
   readonly conversations: ConversationStore;
+  readonly totals: Totals;
   /** Its result can be a second old. */
   readonly hasOnlineHolder: (role: string) => Promise<boolean>;
   readonly roleKeepsText: (role: string) => Promise<boolean>;

@@ -31,6 +31,7 @@ import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
 import { startErasure } from "./erase/command.ts";
+import { createTotals, keepCounting } from "./totals/totals.ts";
 import { createWaitingReason } from "./waiting-reason.ts";
 
 export type RequestTracker = {
@@ -84,6 +85,7 @@ export function trackRequests(
       connectionChanges,
       onUsage: telemetry.onConversations,
     }),
+    totals: createTotals(cursorStore, telemetry.onError),
     open,
     waitingReason: createWaitingReason({ space, store, isOpen: options.isOpen }),
     hasOnlineHolder: createRecentReads((role) => hasOnlineHolder({ space, store }, role)).get,
@@ -97,6 +99,7 @@ export function trackRequests(
     }),
   };
   keepIndexing(context.lookup, cursorStore, telemetry.onError);
+  keepCounting(context.totals, scope, cursorStore.signal, telemetry.onError);
   expireConversations(context, stopSignal(scope));
   const health = monitorHealth(context, cursorStore, thresholds);
   const sweep = sweepRequests(context, stopSignal(scope), health);

@@ -79,6 +79,10 @@ export const RECORD_KINDS = Object.freeze({
   reqindex: { tokens: ["kind", "token", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** How far the delivery service has read messages or rows for the purpose `id`. */
   reqcursor: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** What each request of the day `id` has used. `token` is the shard, and `kind` the page. */
+  requsage: { tokens: ["id", "token", "kind"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** The sums of those pages, which outlive them. */
+  reqsums: { tokens: ["id", "token"], ...permanent, writer: "delivery", reader: "daemon" },
   /** An agent, a role or a workflow that the space publishes over A2A. `id` is its name. */
   publication: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The key of A2A callers' restricted secrets. */

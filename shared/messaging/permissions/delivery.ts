@@ -73,6 +73,8 @@ function requestRows({ space }: ServeScope): Row[] {
     pub(store, kvKey(records, recordFilter("erased")), "watch for late replies to erased requests"),
     pub(store, kvKey(records, recordFilter("reqindex")), "the index for erasing"),
     pub(store, kvKey(records, recordFilter("reqcursor")), "where to continue reading after a restart"),
+    pub(store, kvKey(records, recordFilter("requsage")), "what each request has used"),
+    pub(store, kvKey(records, recordFilter("reqsums")), "the totals of requests"),
     pub(store, jsApi.streamInfo(bucketStream(records)), "find the rows that are not indexed yet"),
     pub(store, jsApi.next(spaceNames(space).dm, "*"), "index direct messages in batches"),
     pub(store, jsApi.messageDelete(spaceNames(space).dm), "erase the messages of requests"),

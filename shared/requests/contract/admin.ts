@@ -8,6 +8,7 @@ import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { A2A_TASK_ID } from "./a2a-tasks.ts";
 import { ModelStep, ResultStep } from "./conversations.ts";
 import { REQUEST_ID, REQUEST_LIMITS, RequestReport, RequestState, RequestTarget } from "./requests.ts";
+import { TotalsArgs, TotalsPage } from "./totals.ts";
 import { RequestUsage } from "./usage.ts";
 
 export const REQUEST_ADMIN_LIMITS = {
@@ -163,13 +164,14 @@ const OPERATOR = { callers: ["operator"] } as const;
 export const REQUEST_ADMIN_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.request-admin.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     read("request-list", RequestListArgs, RequestPage, OPERATOR),
     read("request-show", ById, RequestDetails, OPERATOR),
     // Returns what the sender would get.
     read("request-status", ById, RequestReport, OPERATOR),
     read("request-of-task", z.strictObject({ id: z.string().regex(A2A_TASK_ID) }), TaskWork, OPERATOR),
+    read("request-totals", TotalsArgs, TotalsPage, OPERATOR),
     write("request-cancel", ById, RequestReport, OPERATOR),
     write("request-retry", RetryArgs, Retried, OPERATOR),
   ],

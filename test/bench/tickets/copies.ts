@@ -24,7 +24,7 @@ const STREAMS = [
   ...[anycast, records, auth, admission, workflow, acl, members].map((bucket) => bucketStream(bucket)),
 ];
 /** The delivery service derives these rows from the others. */
-const DERIVED = /\.(?:reqindex|reqcursor)\./;
+const DERIVED = /\.(?:reqindex|reqcursor|requsage|reqsums)\./;
 const ID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|(?=[a-z]*\d)[0-9a-z]{12,}/g;
 const TIME = /^1\d{12}$/;
 const REPLY_SEQ = /(?<="replySeq":)\d+/;

@@ -218,6 +218,8 @@ describe("the kinds of records", () => {
       "erased owner.actor.id delivery daemon false",
       "reqindex kind.token.id delivery daemon false",
       "reqcursor id delivery daemon false",
+      "requsage id.token.kind delivery daemon false",
+      "reqsums id.token delivery daemon false",
       "publication id delivery daemon false",
       "a2akey id delivery daemon false",
       "a2asecret id delivery daemon false",

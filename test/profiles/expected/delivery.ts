@@ -52,6 +52,7 @@ const COMMANDS = [
   "request-show",
   "request-status",
   "request-of-task",
+  "request-totals",
   "request-cancel",
   "request-retry",
   "proof",
@@ -245,6 +246,7 @@ export function delivery(who: Who): Expected[] {
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
         ...pub(`$KV.cotal_records_${s}.a2asecret.*`, `$KV.cotal_records_${s}.a2achat.*`),
         ...pub(`$KV.cotal_records_${s}.reqindex.*.*.*`, `$KV.cotal_records_${s}.reqcursor.*`),
+        ...pub(`$KV.cotal_records_${s}.requsage.*.*.*`, `$KV.cotal_records_${s}.reqsums.*.*`),
         ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`, `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.*`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
         // For the status of a sleeping inbox.

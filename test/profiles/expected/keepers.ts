@@ -110,6 +110,8 @@ export function spaceRestorer(who: Who): Expected[] {
             "a2atask",
             "publication",
             "rolelimits",
+            "requsage",
+            "reqsums",
             "a2akey",
             "a2asecret",
           ].map((family) => kv("records", `${family}.>`)),

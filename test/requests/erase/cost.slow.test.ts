@@ -89,6 +89,8 @@ test("a thread, a request or an A2A task is erased with few reads, before and af
   // These read what is not in a segment yet, and the rows that the restart needs.
   await erase("unknown");
   await space.json("task", "list", "--status", "open");
+  // Otherwise the totals would count the history in the background, while reads are measured.
+  await space.json("task", "usage");
 
   const listing = await costOf(async () => {
     expect(await space.json("task", "list", "--thread", "reqx-context")).toMatchObject([{ id: byRequest.requestId }]);

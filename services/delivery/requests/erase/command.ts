@@ -87,6 +87,8 @@ async function eraseRequests(
     else if ("caller" in target && roots.some(({ ancestors }) => ancestors !== undefined))
       answer.remaining.push(sentForOthers(selection.sender));
   }
+  if ("caller" in target && target.thread === undefined && answer.cursor === undefined)
+    for (const { sender } of selections) await context.totals.erase(dotForm(sender));
   answer.isKnown ||= requests.length + answer.removed.messages > 0;
   return { ...answer, requests: (await readAgain(context, requests)).map(describe) };
 }

@@ -139,9 +139,11 @@ async function findTasks({ lookup }: RequestContext, keys: readonly string[]): P
 /** A retired actor is found too. A misspelt name must fail, or it would look as if nothing of the caller were stored. */
 async function findCaller(context: RequestContext, name: string): Promise<Principal> {
   const pattern = name.includes(".") ? name : `*.${name}`;
-  const known = await principalsIn(context, `lifecycle.${pattern}`);
-  // An open space has no lifecycles.
-  const [caller, other] = known.length > 0 ? known : await principalsIn(context, `request.${pattern}.*`);
+  let known = await principalsIn(context, `lifecycle.${pattern}`);
+  // An open space has no lifecycles, and its totals outlive its requests.
+  if (known.length === 0) known = await principalsIn(context, `request.${pattern}.*`);
+  if (known.length === 0) known = (await context.totals.findActors(name)).flatMap((each) => parseDotForm(each) ?? []);
+  const [caller, other] = known;
   if (caller === undefined)
     throw notExecuted(ErrorCode.NotFound, `the space has never had an actor ${name}`, "see cotal actor list");
   if (other === undefined) return caller;

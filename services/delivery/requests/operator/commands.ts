@@ -20,6 +20,7 @@ export function operatorHandlers(context: RequestContext): HandlerTable {
     "request-show": async ({ id }) => showRequest(context, await findRequest(context, id)),
     "request-status": async ({ id }) => reportForSender(context, await findRequest(context, id)),
     "request-of-task": ({ id }) => findTaskWork(context, id),
+    "request-totals": (args) => context.totals.read(args),
     "request-cancel": async ({ id }) => {
       // An answer that has already arrived stands.
       const settled = await settle(context, await findRequest(context, id));

@@ -103,7 +103,7 @@ function matchesNamesAndTimes(request: RequestRow, filter: RequestFilter): boole
   );
 }
 
-function isActor(address: string | undefined, pattern: string): boolean {
+export function isActor(address: string | undefined, pattern: string): boolean {
   const principal = parseDotForm(address ?? "");
   return principal !== undefined && (principal.actor === pattern || dotForm(principal) === pattern);
 }
