@@ -4,7 +4,7 @@ import { runningStack } from "../../shared/local/stack-record.ts";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import type { AgentPermissions } from "../../shared/mcp/tool.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";
+import { approvingCapability } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { parseCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { memberCredentials } from "../identity/identity.ts";
@@ -25,10 +25,11 @@ export type Access = {
 /** Throws if the identity may answer approvals. As a side effect, renews a stored credential that expires soon. */
 export async function lookUpAccess(options: McpOptions, out: Output): Promise<Access> {
   const access = await readAccess(options, out);
-  if (access.permissions?.capabilities.includes(CapabilityName.Approve) !== true) return access;
+  const approving = approvingCapability(access.permissions?.capabilities ?? []);
+  if (approving === undefined) return access;
   throw notExecuted(
     ErrorCode.PermissionDenied,
-    "an agent cannot use an identity with the capability approve, which is for people",
+    `an agent cannot use an identity with the capability ${approving}, which is for people`,
     "use another identity, or remove that capability from its grant",
   );
 }

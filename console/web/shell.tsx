@@ -22,6 +22,7 @@ import { RunView } from "./runs/run.tsx";
 import { Empty } from "./ui/elements.tsx";
 import { shortId, capitalise } from "./ui/format.ts";
 import { Icon } from "./ui/icon.tsx";
+import { ActorLabel } from "./approvals/requester.tsx";
 
 const SECTIONS = ["inbox", "conversations", "agents", "approvals", "requests", "runs", "health"] as const;
 
@@ -71,7 +72,7 @@ export function Shell({ me }: { me: Me }): VNode {
   return (
     <Account.Provider value={`${me.space} ${me.id}`}>
       <AttentionProvider me={me} approvals={approvals}>
-        {shell}
+        <ActorLabel.Provider value={(id) => shortId(id, me)}>{shell}</ActorLabel.Provider>
       </AttentionProvider>
     </Account.Provider>
   );

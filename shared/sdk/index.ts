@@ -62,6 +62,7 @@ export {
   readChannelMembers,
   readChannelReached,
 } from "../messaging/client/channels/members.ts";
+export type { HeldCall } from "../checkpoints/contract/held-call.ts";
 export { type Approval, type Approvals, approvalId, approvalsOf } from "../checkpoints/client/approvals.ts";
 export type { Checkpoint } from "../checkpoints/contract/shapes.ts";
 export { type WatchOptions, watchEvents, watchRecords } from "../endpoints/client/watch.ts";

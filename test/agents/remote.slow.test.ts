@@ -278,6 +278,17 @@ test("its owner attaches to it and approves its request", async () => {
   await attachment.close();
 });
 
+test("its agent's approval names the requester, and is erased with the request", async () => {
+  const request = await laptop.session.request({ agent: resident.name }, "run make");
+  const approvals = approvalsOf(laptop.session);
+  await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
+  const [held] = await approvals.list();
+  expect(held.call).toMatchObject({ requester: { id: laptop.session.me.id }, request: request.id });
+  await approvals.approve(held);
+  await request.result();
+  expect((await space.run("task", "erase", request.id, "--yes")).out).toContain("1 approval");
+});
+
 test("W136R.04 a manager that cannot renew reports it, keeps its agents and starts none", async () => {
   isSignedOut = true;
   await expect.poll(laptop.isDegraded, POLL).toBe(true);

@@ -70,6 +70,31 @@ test("a request's tree shows its child and that agent's approval as they change"
   const starts = await Promise.all(bars.map(async (bar) => (await bar.boundingBox()).x));
   expect(starts[0]).toBeLessThan(starts[2]);
   await expectAccessible();
+  await page.goto(`/requests?requester=${alice.me.id}&agent=billing`);
+  await expectText(page, "td", /by lead for \w/);
+  await page.getByRole("link", { name: "@billing" }).click();
+  await expectText(page, ".facts dt", "For");
+});
+
+test("a named approver sees whom a call is for, and can only deny one of their own", async () => {
+  await space.json("actor", "grant", "checker", "--capability", "approve-named");
+  space.writePersona("guarded", "agent: scripted", "approvers: owner.checker");
+  await space.agents.spawn({ persona: "guarded" });
+  const { page: checker } = await space.signInAs("checker");
+  await checker.goto("/approvals");
+  const request = await alice.request({ agent: "guarded" }, `run ${MARKUP}`, { thread: MARKUP });
+  await expectText(checker, ".approval .facts", new RegExp(`Requester.*Thread.*${request.id}`, "s"));
+  await expectText(checker, ".approval .facts dd", MARKUP);
+  await expectText(checker, ".approval .prompt", `The agent was asked: run ${MARKUP}`);
+  await click(checker, "Approve");
+  expect((await request.result()).text).toContain("approved");
+
+  const session = await space.sessions.own({ credentials: signedIn({ actor: "checker", state: space.state }) });
+  const own = await session.request({ agent: "guarded" }, "run make");
+  await expectText(checker, ".approval .notice", "the call is for your own request");
+  expect(await checker.getByRole("button", { name: "Approve" }).count()).toBe(0);
+  await click(checker, "Deny");
+  expect((await own.result()).text).not.toContain("That was approved");
 });
 
 test("a request shows its model agent's calls, whose markup stays text", async () => {

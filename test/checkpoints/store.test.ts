@@ -3,7 +3,8 @@ import { hash } from "node:crypto";
 import { connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { reconcile } from "../../services/provisioner/checkpoints/reconciler.ts";
-import { type ResumeContext, resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
+import type { ApproverContext } from "../../services/provisioner/checkpoints/approvers.ts";
+import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
 import {
   createCheckpoint,
   extendCheckpoint,
@@ -32,7 +33,7 @@ const YEAR_MS = 365 * 86_400_000;
 const names = spaceNames("main");
 const holder = { id: `u_${"a".repeat(26)}.alice`, lifecycleUid: "b".repeat(26) };
 let broker: TestBroker;
-let context: ResumeContext;
+let context: ApproverContext;
 
 beforeAll(async () => {
   broker = await startBroker();
@@ -61,7 +62,7 @@ function specOf(token: string, deadline = Date.now() + YEAR_MS): CheckpointSpec 
 const timer = (spec: CheckpointSpec, stage: "armed" | "fire") =>
   leaderLast(context.store, names.ept, timerSubject("main", spec, stage));
 const current = async (spec: CheckpointSpec) => presentCheckpoint(context, await loadCheckpoint(context, spec));
-const at = (time: number): ResumeContext => ({ ...context, now: () => time });
+const at = (time: number): ApproverContext => ({ ...context, now: () => time });
 const runReconciler = (using = context) => reconcile(using, createWaitingList(using), NO_TIMER_HOOKS);
 
 async function fireOf(spec: CheckpointSpec) {
@@ -153,7 +154,7 @@ test.each(WRITES.flatMap((write) => (["before", "after"] as const).map((when) =>
   "a crash $when write $at leaves one accepted answer",
   async (crashAt) => {
     const spec = specOf(`crash-${crashAt.when}-${crashAt.at}`);
-    const run = async (using: ResumeContext, value: string): Promise<void> => {
+    const run = async (using: ApproverContext, value: string): Promise<void> => {
       const stored = await createCheckpoint(using, spec);
       if (stored.status.state !== "waiting") return;
       await arm(using, stored);
@@ -213,7 +214,7 @@ test("W136A.11 the loser of two simultaneous answers gets a conflict, even befor
   const spec = specOf("contested");
   await createCheckpoint(context, spec);
   // In a cluster, the leader rejects a write that conflicts with one that it has not applied yet.
-  const create: ResumeContext["writer"]["create"] = (stream, ...rest) =>
+  const create: ApproverContext["writer"]["create"] = (stream, ...rest) =>
     stream === names.epf
       ? Promise.reject(new CotalError("conflict", "conflict"))
       : context.writer.create(stream, ...rest);

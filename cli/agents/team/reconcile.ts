@@ -18,6 +18,7 @@ import { type TeamContext, checkChanges } from "./checks.ts";
 import { installedPersona, personaFolder, storePersona, unreachableError } from "./personas.ts";
 import { type WantedAgents, planTeam, teamLabels } from "./plan.ts";
 import { removeUnusedCopies } from "./programs.ts";
+import { warnOfApprovers } from "./approvers.ts";
 
 export type TeamOptions = {
   readonly file?: string;
@@ -76,6 +77,7 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
     const ended = team.roles.size === 0 ? [] : (await agents.list({ ended: true })).agents.map(({ name }) => name);
     const changes = planTeam({ ...wanted, usedNames: [...wanted.usedNames, ...ended] }, running);
     await checkChanges(context, changes);
+    await warnOfApprovers(context, team.personas, team.application.actors);
     // Before any agent starts, because an agent reads a channel's settings when it joins.
     await applyChannelSettings(target, options, out, team.channels);
     await applyCallerLimits(target, options, out, wanted.labels, team.callerLimits);

@@ -20,6 +20,8 @@ import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts";
+import { type Names, addressLabel } from "../../../shared/identity/contract/people.ts";
 
 type AnswerOptions = {
   readonly value?: string;
@@ -77,8 +79,9 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
       // A workflow's question begins with its subject.
       const subject = item.endpoint === EndpointName.Manager ? await subjects.ofApproval(session, item) : undefined;
       const { owner } = item.approval;
-      const isOwn = owner === session.me.principal.owner;
-      print(out, item, isOwn ? undefined : ((await namesFor(session, [owner]))[owner] ?? owner), subject);
+      const viewer = session.me.principal.owner;
+      const others = [owner, item.call?.requester?.id ?? owner].filter((each) => each.split(".")[0] !== viewer);
+      print(out, item, { viewer, names: await namesFor(session, others) }, subject);
     }
     return items;
   });
@@ -88,10 +91,14 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
   return Exit.Done;
 }
 
+/** `viewer` is the owner of the actor that lists the approvals. */
+type Labels = { readonly viewer: string; readonly names: Names };
+
 /** Nothing is shortened, because the person must see everything that they approve. */
-function print(out: Output, item: Approval, otherOwner: string | undefined, subject: Subject | undefined): void {
-  const { id, endpoint, token, approval, schema, createdAt, deadline } = item;
-  const { prompt, source, approver, details } = approval;
+function print(out: Output, item: Approval, labels: Labels, subject: Subject | undefined): void {
+  const { id, endpoint, token, approval, schema, createdAt, deadline, call, whyOnlyDeny } = item;
+  const { prompt, source, owner, approver, details } = approval;
+  const otherOwner = owner === labels.viewer ? undefined : (labels.names[owner] ?? owner);
   const from =
     source === undefined
       ? endpoint
@@ -103,14 +110,28 @@ function print(out: Output, item: Approval, otherOwner: string | undefined, subj
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
   const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
   out.item(
-    { kind: "approval", id, endpoint, token, ...approval, subject, schema, ...times },
-    `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` for ${otherOwner}`}, ${expiry}`,
+    { kind: "approval", id, endpoint, token, ...approval, call, whyOnlyDeny, subject, schema, ...times },
+    `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` ${isToolCall ? "of" : "for"} ${otherOwner}`}, ${expiry}`,
     `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
     ...field("details", isToolCall ? undefined : details),
+    ...requesterLines(call ?? {}, labels),
+    ...field("request text", call?.requestText),
     ...field("approver", approver),
+    ...(whyOnlyDeny === undefined ? [] : [`  You can only deny it: ${oneLine(whyOnlyDeny)}.`]),
     ...field("schema of --value", schema),
     ...(choicesOf(item) === undefined ? [] : answerLines(item)),
   );
+}
+
+function requesterLines({ requester, isOwnAgent, request }: HeldCall, { viewer, names }: Labels): string[] {
+  if (requester === undefined) return [];
+  const { id, thread } = requester;
+  const inThread = thread === undefined || thread === request ? "" : `, in the thread ${JSON.stringify(thread)}`;
+  const isViewersOwn = isOwnAgent === true && id.startsWith(`${viewer}.`);
+  return [
+    ...(isViewersOwn ? [] : [`  requester: ${oneLine(addressLabel(id, viewer, names) + inThread)}`]),
+    ...(request === undefined ? [] : [`  request: ${oneLine(request)}`]),
+  ];
 }
 
 /** Says how to give each answer. */

@@ -5,11 +5,16 @@ import type { RequestTree, TreeNode } from "./tree-shape.ts";
 
 export type NameOf = (address: string) => string;
 
-export const addressesIn = ({ sender, to, agent }: RequestEntry): string[] => [
+export const addressesIn = ({ sender, requester = sender, to, agent }: RequestEntry): string[] => [
   sender,
+  requester,
   ...("agent" in to ? [to.agent] : []),
   ...(agent === undefined ? [] : [agent]),
 ];
+
+/** Returns undefined if the request is for its sender. */
+export const otherRequester = ({ sender, requester }: RequestEntry, nameOf: NameOf): string | undefined =>
+  requester === undefined || requester === sender ? undefined : nameOf(requester);
 
 /** `@billing` for an agent, and `triage (helper)` for a role and its holder. */
 export function recipientOf({ to, agent }: RequestEntry, nameOf: NameOf): string {

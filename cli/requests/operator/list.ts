@@ -10,10 +10,10 @@ import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { ago } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { peerLabels } from "../../messaging/format-peers.ts";
-import { addressesIn, formatSpan, noteOf, recipientOf } from "./describe.ts";
+import { addressesIn, formatSpan, noteOf, otherRequester, recipientOf } from "./describe.ts";
 import { listRequests, withOperator } from "./connection.ts";
 
-type Options = Pick<RequestFilter, "role" | "agent" | "sender" | "thread"> & {
+type Options = Pick<RequestFilter, "role" | "agent" | "sender" | "requester" | "thread"> & {
   readonly status?: readonly string[];
   readonly since?: number;
   readonly olderThan?: number;
@@ -34,6 +34,7 @@ export function addListCommand(task: Command): void {
     .option("--role <role>", "sent to this role", parseRole)
     .option("--agent <actor>", "sent to this agent, or worked on by it", actorOption("--agent"))
     .option("--sender <actor>", "sent by this actor", actorOption("--sender"))
+    .option("--requester <actor>", "sent by this actor, or by others on its behalf", actorOption("--requester"))
     .option("--thread <name>", "in a thread of this name, or an A2A context with this id", parseThread)
     .option("--since <time>", "sent within this time, such as 15m or 2d", lifetimeOption("--since"))
     .option("--older-than <time>", "sent longer ago than this", lifetimeOption("--older-than"))
@@ -75,13 +76,14 @@ function parseStates(names: readonly string[]): RequestState[] {
 
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { options, out } = invocation;
-  const { status, role, agent, sender, thread, since, olderThan } = options;
+  const { status, role, agent, sender, requester, thread, since, olderThan } = options;
   const now = Date.now();
   const filter: RequestFilter = {
     states: status && parseStates(status),
     role,
     agent,
     sender,
+    requester,
     thread,
     createdAfter: since && now - since,
     createdBefore: olderThan && now - olderThan,
@@ -99,7 +101,9 @@ function tableOf(requests: readonly RequestEntry[], now: number): string[] {
     const { id, state, sender, createdAt, endedAt } = request;
     const took = endedAt === undefined ? "-" : formatSpan(endedAt - createdAt);
     const to = recipientOf(request, nameOf);
-    return [id, state, nameOf(sender), to, ago(now, createdAt), took, oneLine(noteOf(request))];
+    const requester = otherRequester(request, nameOf);
+    const from = requester === undefined ? nameOf(sender) : `${nameOf(sender)} for ${requester}`;
+    return [id, state, from, to, ago(now, createdAt), took, oneLine(noteOf(request))];
   });
   return [...tableWithHeader(HEADER, rows), ...footer];
 }

@@ -16,6 +16,7 @@ import {
   describeOmitted,
   describeUsage,
   formatSpan,
+  otherRequester,
   recipientOf,
   remarkOf,
   titleOf,
@@ -77,6 +78,7 @@ function describe({ id, details }: RequestTree, nameOf: NameOf): string[] {
   const gone = erasedAt === undefined ? "(no longer stored)" : "(erased)";
   const facts = {
     from: nameOf(sender),
+    for: otherRequester(request, nameOf),
     to: recipientOf(request, nameOf),
     thread: contextId ?? thread,
     sent: isoTimestamp(createdAt),

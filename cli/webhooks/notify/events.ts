@@ -14,6 +14,10 @@ import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary, Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Names, addressLabel } from "../../../shared/identity/contract/people.ts";
+import { REQUEST_ID } from "../../../shared/requests/contract/requests.ts";
 
 export const EVENT_TYPES = [
   "approval.requested",
@@ -57,9 +61,22 @@ const subjectData = (subject: Subject | undefined): Record<string, string> => ({
   ...(subject?.number !== undefined && { number: String(subject.number) }),
 });
 
+/** Leaves out the arguments, the request's text and the thread, which are users' text. */
+const callData = ({ server, tool, requester, request }: HeldCall): Record<string, string> => ({
+  ...(server && { server: plain(server) }),
+  ...(tool && { tool: plain(tool) }),
+  ...(requester && parseDotForm(requester.id) && { requester: requester.id }),
+  ...(request && REQUEST_ID.test(request) && { requestId: request }),
+});
+
+function describeCall({ tool, requester, isOwnAgent }: HeldCall, owner: string, names: Names): string {
+  const who = requester === undefined || isOwnAgent === true ? undefined : addressLabel(requester.id, owner, names);
+  return `${tool ? ` Tool: ${plain(tool)}.` : ""}${who === undefined ? "" : ` Requester: ${plain(who)}.`}`;
+}
+
 /** `subject` is that of the run that asks, or whose agent does. */
-export function approvalEvent(item: Approval, subject?: Subject): Event {
-  const { id, endpoint, token, createdAt, approval } = item;
+export function approvalEvent(item: Approval, subject?: Subject, names: Names = {}): Event {
+  const { id, endpoint, token, createdAt, approval, call = {} } = item;
   const choices = choicesOf(item)?.map(plain).join(", ");
   const answers = choices === undefined ? "" : ` Answers: ${choices}, send a note, stop.`;
   // Only built-in endpoints are trusted to say which run or agent asks.
@@ -75,7 +92,7 @@ export function approvalEvent(item: Approval, subject?: Subject): Event {
     type: "approval.requested",
     key: `approval/${endpoint}/${token}`,
     at: createdAt,
-    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`}${about(subject)} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}${answers}`,
+    summary: `${run === undefined ? byEndpoint : `A run of ${run.workflow}`}${about(subject)} is waiting for your approval.${run?.step ? ` Step: ${run.step}.` : ""}${answers}${describeCall(call, approval.owner, names)}`,
     command: `approvals ${id}`,
     path: "/approvals",
     data: {
@@ -84,6 +101,7 @@ export function approvalEvent(item: Approval, subject?: Subject): Event {
       owner: approval.owner,
       ...run,
       ...(agent !== undefined && { agent }),
+      ...callData(call),
       ...subjectData(subject),
     },
   };

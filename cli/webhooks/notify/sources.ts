@@ -26,6 +26,8 @@ import {
 import type { Observation } from "./outbox.ts";
 import { isStuckAgentKey, stuckAgentEvent } from "./stuck-agents.ts";
 import { stuckManagerFinder } from "./stuck-managers.ts";
+import type { Names } from "../../../shared/identity/contract/people.ts";
+import { loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
 type Client = { readonly call: Call };
 
@@ -52,11 +54,20 @@ export const createSources = (): Source[] => [
 ];
 
 function approvalReader(): Source["read"] {
+  let names: Names = {};
+  /** The owners of the requesters at the last check. */
+  let lookedUp = new Set<string>();
   const subjects = createSubjectFinder();
   return async (client) => {
     const approvals = await approvalsOf(client).list();
     const events = [];
-    for (const approval of approvals) events.push(approvalEvent(approval, await subjects.ofApproval(client, approval)));
+    const owners = approvals.flatMap(({ call }) =>
+      call?.isOwnAgent === false ? (call.requester?.id.split(".")[0] ?? []) : [],
+    );
+    if (owners.some((owner) => !lookedUp.has(owner))) names = { ...names, ...(await loadNames(client)) };
+    lookedUp = new Set(owners);
+    for (const approval of approvals)
+      events.push(approvalEvent(approval, await subjects.ofApproval(client, approval), names));
     const waiting = new Set(events.map(({ key }) => key));
     return { events, isOver: (key) => key.startsWith("approval/") && !waiting.has(key), isBusy: false };
   };

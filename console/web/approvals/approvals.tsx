@@ -15,6 +15,7 @@ import { SchemaFields, answerOf } from "./schema-form.tsx";
 import { ToolCallText } from "./tool-call-text.tsx";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { application } from "../extension.ts";
+import { HeldCallFacts } from "./requester.tsx";
 
 const MAX_SHOWN = 100;
 
@@ -89,7 +90,7 @@ export function Origin({ item, kind }: { item: Approval; kind: string }): VNode 
 }
 
 function QuestionCard({ item }: { item: Approval }): VNode {
-  const { endpoint, token, schema, approval } = item;
+  const { endpoint, token, schema, approval, whyOnlyDeny } = item;
   const action = useAction();
   const run = runOf(item);
   const choices = choicesOf(item);
@@ -115,6 +116,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   return (
     <form class="card stack approval" onSubmit={(event) => event.preventDefault()}>
       <Origin item={item} kind={isPermission ? "permission" : "checkpoint"} />
+      {item.call && <HeldCallFacts call={item.call} />}
       {application && <application.BeforeQuestion item={item} />}
       {isPermission ? (
         <ToolCall text={approval.prompt} />
@@ -130,6 +132,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
         </details>
       )}
       <SchemaFields schema={schema} />
+      {whyOnlyDeny && <p class="notice warn">You can only deny it: {whyOnlyDeny}.</p>}
       <Problem error={action.error} />
       <div class="row">
         <input
@@ -143,7 +146,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
         <button type="button" class="danger" aria-disabled={action.isBusy} onClick={(event) => answer(event, true)}>
           {choices === undefined ? "Deny" : hasNote ? "Send note" : "Stop"}
         </button>
-        {(choices ?? [undefined]).map((choice, index) => (
+        {(whyOnlyDeny ? [] : (choices ?? [undefined])).map((choice, index) => (
           <button
             type="button"
             class={index === 0 ? "primary" : ""}

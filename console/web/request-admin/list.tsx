@@ -1,6 +1,6 @@
 /** The filtered list of everyone's requests, for the operator. */
 import type { VNode } from "preact";
-import { noteOf, recipientOf } from "../../../cli/requests/operator/describe.ts";
+import { noteOf, otherRequester, recipientOf } from "../../../cli/requests/operator/describe.ts";
 import type { RequestState } from "../../../shared/requests/contract/requests.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { useLive } from "../data/live.ts";
@@ -9,6 +9,7 @@ import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "..
 import { clock, duration, shortId } from "../ui/format.ts";
 import { parentsFirst } from "./order.ts";
 import { stateLabel } from "./tree.tsx";
+import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
 
 const PAGE = 50;
 const STATES = {
@@ -19,7 +20,7 @@ const STATES = {
   "answered,needs-input": "Answered",
 };
 const AGES = { "15": "Last 15 minutes", "60": "Last hour", "1440": "Last day" };
-const NAMES = { role: "Role", agent: "Agent", sender: "Sender", thread: "Thread" };
+const NAMES = { role: "Role", agent: "Agent", sender: "Sender", requester: "Requester", thread: "Thread" };
 
 /** Changing a filter returns to the first page. */
 export function setParam(name: string, value: string): void {
@@ -31,7 +32,7 @@ export function setParam(name: string, value: string): void {
 }
 
 function readPage(params: URLSearchParams) {
-  const [state, minutes, cursor, role, agent, sender, thread] = [
+  const [state, minutes, cursor, role, agent, sender, requester, thread] = [
     "state",
     "minutes",
     "cursor",
@@ -40,7 +41,7 @@ function readPage(params: URLSearchParams) {
   const states = state?.split(",") as RequestState[] | undefined;
   const createdAfter = minutes === undefined ? undefined : Date.now() - Number(minutes) * 60_000;
   const paging = { limit: PAGE, cursor: cursor === undefined ? undefined : Number(cursor) };
-  const args = { states, role, agent, sender, thread, createdAfter, ...paging };
+  const args = { states, role, agent, sender, requester, thread, createdAfter, ...paging };
   return call("requestList", args, { topics: ["all-requests"] });
 }
 
@@ -111,6 +112,10 @@ function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestL
     const run = runs[address];
     return run === undefined ? nameOf(address) : <a href={pathOf("requests", run.runId)}>run {run.name}</a>;
   };
+  const forWhom = (request: RequestEntry): string => {
+    const requester = otherRequester(request, nameOf);
+    return requester === undefined ? "" : ` for ${requester}`;
+  };
   return (
     <Table label="Requests" columns={["To", "State", "Detail", "Sent", "Duration"]}>
       {parentsFirst(requests).map(({ request, depth }) => (
@@ -126,7 +131,11 @@ function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestL
           </td>
           <td class="wide wrap">{noteOf(request) && <div>{noteOf(request)}</div>}</td>
           <td>
-            {clock(request.createdAt)} <small class="below">by {senderOf(request.sender)}</small>
+            {clock(request.createdAt)}{" "}
+            <small class="below">
+              by {senderOf(request.sender)}
+              {forWhom(request)}
+            </small>
           </td>
           <td>{duration((request.endedAt ?? now) - request.createdAt)}</td>
         </tr>

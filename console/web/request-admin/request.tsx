@@ -1,7 +1,7 @@
 /** One request or run in its tree, with the operator's actions. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type NameOf, describeUsage, recipientOf } from "../../../cli/requests/operator/describe.ts";
+import { type NameOf, describeUsage, otherRequester, recipientOf } from "../../../cli/requests/operator/describe.ts";
 import type { RequestTree } from "../../../cli/requests/operator/tree-shape.ts";
 import { type Me, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
@@ -83,6 +83,7 @@ function RequestSummary({ details, nameOf, onErased }: Props): VNode {
     details.request;
   const facts = {
     From: nameOf(sender),
+    For: otherRequester(details.request, nameOf),
     Thread: contextId ?? thread,
     Sent: clock(createdAt),
     Expires: endedAt === undefined ? clock(expiresAt) : undefined,

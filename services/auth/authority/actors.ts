@@ -23,7 +23,7 @@ import {
   checkName,
 } from "../../../shared/core/contract/principals.ts";
 import {
-  CapabilityName,
+  approvingCapability,
   grantedCapabilities,
   sortedCapabilities,
 } from "../../../shared/endpoints/contract/wire/capabilities.ts";
@@ -137,10 +137,11 @@ export async function grantOnce(
       "set secretDigest for a managed agent, and omit it for cli",
     );
   }
-  if (grant.kind === "managed" && grant.capabilities.includes(CapabilityName.Approve)) {
+  const approving = approvingCapability(grant.capabilities);
+  if (grant.kind === "managed" && approving !== undefined) {
     throw notExecuted(
       ErrorCode.PermissionDenied,
-      "a managed agent cannot have the capability approve, which is for people",
+      `a managed agent cannot have the capability ${approving}, which is for people`,
       "remove it from the agent's capabilities",
     );
   }

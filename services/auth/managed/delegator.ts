@@ -11,6 +11,7 @@ import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 /** Capabilities that are never delegated to an agent or a run. */
 export const PERSONAL_CAPABILITIES: readonly string[] = [
   CapabilityName.Approve,
+  CapabilityName.ApproveNamed,
   CapabilityName.Review,
   CapabilityName.AnyTarget,
   Scope.Admin,

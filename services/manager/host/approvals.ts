@@ -1,5 +1,5 @@
 /**
- * Turns an agent's permission requests, and its offer of a fallback, into approvals for its owner.
+ * Turns an agent's permission requests, and its offer of a fallback, into approvals.
  *
  * Invariants
  * 1. Only an explicit approval allows the request. Denial, expiry and errors deny it.
@@ -10,6 +10,11 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Runner } from "../runner/control/handle.ts";
 import type { PermissionRequest, RunnerStatus } from "../runner/control/protocol.ts";
 import type { Agent } from "./agent.ts";
+import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
+import type { AgentRecord } from "./agent-files.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 
 export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   const { context, record } = agent;
@@ -20,8 +25,8 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   };
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {
-    const { id, title, detail, forRequest, expiresAt } = request;
-    const details = forRequest === undefined ? request.details : { ...request.details, request: forRequest };
+    const { id, title, detail, expiresAt } = request;
+    const details = detailsOf(record, request);
     const token = tokenOf(agent, request);
     const approval = {
       owner: record.owner,
@@ -61,6 +66,27 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   };
   runner.onStatus((status) => update(requestsIn(status)));
   void runner.exited.then(() => update([]), warn);
+}
+
+/** They depend only on the request and the spawn, because a repeated `create` with other terms is a conflict. */
+function detailsOf(record: AgentRecord, request: PermissionRequest): HeldCall | undefined {
+  const { details, call, forRequest, requester, approvers } = request;
+  const all = {
+    ...details,
+    ...call,
+    ...(forRequest !== undefined && { request: forRequest }),
+    ...(requester && { requester, isOwnAgent: isOwnAgent(record, requester.id) }),
+    ...(approvers && { approvers }),
+  };
+  return Object.keys(all).length === 0 ? undefined : all;
+}
+
+/** An agent belongs to its owner in person, and to the actor that spawned it. A run's agent belongs to all the owner's actors. */
+function isOwnAgent({ owner, goal }: AgentRecord, requester: string): boolean {
+  const principal = parseDotForm(requester);
+  if (principal?.owner !== owner) return false;
+  const spawner = goal.caller.principal.actor;
+  return principal.actor === PERSON_ACTOR || principal.actor === spawner || isRunActor(spawner);
 }
 
 /** Withdraws approvals whose requests ended while no manager was watching, such as at a shutdown. */

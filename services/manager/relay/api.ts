@@ -47,7 +47,7 @@ export const RELAY_OPERATIONS = {
   retire: [Agent, nothing],
   despawnChildren: [Agent, nothing],
   requestApproval: [
-    z.object({ token, deadline, ...ApprovalRequest.pick({ prompt: true, source: true }).shape }),
+    z.object({ token, deadline, ...ApprovalRequest.pick({ prompt: true, source: true, details: true }).shape }),
     Checkpoint,
   ],
   /** With `wait`, returns when the approval is settled, or after a few seconds. */

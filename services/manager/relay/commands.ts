@@ -3,7 +3,7 @@
  *
  * Invariant: the auth service confirms a remote manager's authority before each relayed operation.
  */
-import { type Checkpoints, checkpointToken } from "../../../shared/checkpoints/client/checkpoints.ts";
+import type { Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
 import type { PoolInfo } from "../../../shared/pools/contract/commands.ts";
@@ -18,6 +18,7 @@ import type { RoutingContext } from "../routing/access.ts";
 import { listRemotes, removeRemote } from "../routing/remotes.ts";
 import { type RelayContext, agentRelay, forbidden } from "./agents.ts";
 import { RELAY_OPERATIONS, type RelayApi, type RelayArgs, type RelayOperation, isRelayOperation } from "./api.ts";
+import { relayedToken } from "../relayed-token.ts";
 
 export type RelayServices = {
   readonly checkpoints: Checkpoints;
@@ -88,9 +89,8 @@ async function workedPools({ state, remote }: RelayContext, pools: readonly Pool
   return pools.filter(({ endpoint }) => endpoints.includes(endpoint));
 }
 
-/** Checkpoint tokens are derived from the remote manager's id, so it cannot reach another manager's approvals. */
 function approvalRelay({ remote: { instanceId, owner } }: RelayContext, checkpoints: Checkpoints) {
-  const own = (token: string): string => checkpointToken(instanceId, token);
+  const own = (token: string): string => relayedToken(instanceId, token);
   return {
     requestApproval: ({ token, deadline, ...approval }) =>
       checkpoints.create({ token: own(token), deadline, approval: { ...approval, owner } }),

@@ -9,6 +9,7 @@ import { messageKey } from "../runner/inbox/message-key.ts";
 import { threadKeyOf } from "../runner/inbox/threads.ts";
 import type { RoutingContext } from "./access.ts";
 import { ALL_OWNERS } from "./fleet.ts";
+import { relayedToken } from "../relayed-token.ts";
 
 /** A program's output reaches its transcript a moment after its answer. */
 const OUTPUT_DELAY_MS = 1000;
@@ -41,7 +42,11 @@ export async function eraseOnManagers(
     results.reduce((sum, { removed }) => sum + removed[field], 0);
   return {
     agents: results.flatMap(({ agents }) => agents),
-    approvals: results.flatMap(({ approvals }) => approvals),
+    approvals: answers.flatMap(({ manager, result: { approvals } }) =>
+      remotes.some(({ instanceId }) => instanceId === manager)
+        ? approvals.map((token) => relayedToken(manager, token))
+        : approvals,
+    ),
     removed: { transcriptEntries: total("transcriptEntries"), agentFiles: total("agentFiles") },
     remaining: [...results.flatMap(({ remaining }) => remaining), ...unreached],
   };

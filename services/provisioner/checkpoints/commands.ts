@@ -20,14 +20,7 @@ import { CheckpointSpec, settlementFilter } from "../../../shared/checkpoints/ro
 import { assertStorable } from "../../../shared/endpoints/contract/storable.ts";
 import type { SpaceContext } from "../context.ts";
 import { asCurrentInstance } from "../endpoints/current-instance.ts";
-import {
-  type ResumeContext,
-  approvalFilter,
-  approversOf,
-  compileAnswerSchema,
-  isHolder,
-  resumeCheckpoint,
-} from "./resume.ts";
+import { compileAnswerSchema, isHolder, resumeCheckpoint } from "./resume.ts";
 import {
   type StoredCheckpoint,
   createCheckpoint,
@@ -41,8 +34,9 @@ import {
 } from "./store.ts";
 import { arm, disarm } from "./timers.ts";
 import type { WaitingList } from "./waiting.ts";
+import { type ApproverContext, approvalRights, approversOf } from "./approvers.ts";
 
-export type CheckpointContext = ResumeContext &
+export type CheckpointContext = ApproverContext &
   Pick<SpaceContext, "daemon" | "commits"> & { readonly waiting: WaitingList; readonly stopping: AbortSignal };
 
 type Args<Op> = Extract<CheckpointArgs, { op: Op }>;
@@ -162,7 +156,7 @@ async function listApprovals(
   by: CheckpointHolder,
   cursor: number,
 ): Promise<ApprovalsAnswer> {
-  const [mayAnswer, entries] = await Promise.all([approvalFilter(context, by), context.waiting.refresh()]);
+  const [rights, entries] = await Promise.all([approvalRights(context, by), context.waiting.refresh()]);
   const unread = entries.filter(({ approvers }) => approvers === undefined);
   await mapConcurrent(unread, READ_CONCURRENCY, async (entry) => {
     const spec = await readSpec(context, entry).catch(skipDamaged);
@@ -171,10 +165,13 @@ async function listApprovals(
   const checkpoints: Checkpoint[] = [];
   let bytes = 0;
   for (const entry of entries) {
-    if (entry.revision <= cursor || !entry.approvers || !mayAnswer(entry.approvers)) continue;
+    if (entry.revision <= cursor || !entry.approvers || !rights.maySee(entry.approvers)) continue;
     const stored = await findCheckpoint(context, entry).catch(skipDamaged);
     if (stored?.status.state !== "waiting" || stored.status.deadline <= context.now()) continue;
-    checkpoints.push(await presentCheckpoint(context, stored));
+    checkpoints.push({
+      ...(await presentCheckpoint(context, stored)),
+      whyOnlyDeny: rights.whyOnlyDeny(entry.approvers),
+    });
     bytes += encodeJson(stored).length;
     if (bytes > PAGE_BYTES) return { checkpoints, cursor: entry.revision };
   }

@@ -1,9 +1,8 @@
-/** Decides who may answer a checkpoint, validates the answer and records it. */
+/** Checks the answer to a checkpoint and who gives it, and records it. */
 import { z } from "zod";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { choicesIn, chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
 import {
-  type ApprovalRequest,
   type CheckpointHolder,
   type CheckpointRef,
   CheckpointResponse,
@@ -16,39 +15,14 @@ import type { CompiledSchema } from "../../../shared/endpoints/contract/schema/c
 import { orEmptyObject } from "../../../shared/endpoints/contract/schema/precheck.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type AnswerRow, type CheckpointSpec, derivedId } from "../../../shared/checkpoints/rows.ts";
-import type { SpaceContext } from "../context.ts";
-import {
-  type CheckpointStore,
-  type StoredCheckpoint,
-  assertWaiting,
-  loadCheckpoint,
-  noLongerWaiting,
-  settle,
-} from "./store.ts";
+import { type AnswerRow, derivedId } from "../../../shared/checkpoints/rows.ts";
+import { type StoredCheckpoint, assertWaiting, loadCheckpoint, noLongerWaiting, settle } from "./store.ts";
 import { disarm } from "./timers.ts";
-import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
-import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
-
-export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
-export type Approvers = Pick<ApprovalRequest, "owner" | "approver"> & { readonly isForReviewers?: boolean };
+import { type ApproverContext, approvalRights, approversOf, isBudgetQuestion } from "./approvers.ts";
 
 const Yes = z.union([z.looseObject({ approved: z.literal(true) }), z.strictObject({ always: z.boolean() })]);
-
-const isBudgetQuestion = ({ details }: ApprovalRequest): boolean =>
-  isObject(details) && details["step"] === BUDGET_STEP;
-
-/** Reviewers answer a run's questions, except about its budget and the turns that its starter must take. */
-export function approversOf({ endpoint, holder, approval }: CheckpointSpec): Approvers | null {
-  if (approval === undefined) return null;
-  const { owner, approver } = approval;
-  const isBudget = isBudgetQuestion(approval);
-  return { owner, approver, isForReviewers: endpoint === EndpointName.Workflow && holder === undefined && !isBudget };
-}
 
 /** Work units for validating an answer. It is higher than usual, because this may be the answer's only validation. */
 const ANSWER_BUDGET = 2_000_000;
@@ -58,35 +32,15 @@ const validators = createValidators();
 /** Throws `contract-invalid` for a schema that is malformed or too expensive. */
 export const compileAnswerSchema = (schema: unknown): CompiledSchema => validators.of(schemaClosure(schema));
 
-/** Returns a test for the approvals that a lifecycle may see and answer, according to its current capabilities. */
-export async function approvalFilter(
-  { store, names, settings }: ResumeContext,
-  { id, lifecycleUid }: CheckpointHolder,
-): Promise<(approval: Approvers) => boolean> {
-  if (settings.auth === "open") return () => true;
-  const principal = parseDotForm(id);
-  if (principal === undefined) return () => false;
-  const row = await bucketOf({ store, names }, "acl").read(ledgerKey.acl(principal, lifecycleUid), AclRow);
-  const capabilities = row?.value.capabilities ?? [];
-  if (!capabilities.includes(CapabilityName.Approve)) return () => false;
-  if (capabilities.includes(Scope.Admin)) return () => true;
-  const mayReview = capabilities.includes(CapabilityName.Review);
-  return ({ owner, approver, isForReviewers }) =>
-    (mayReview && isForReviewers === true) ||
-    owner === principal.owner ||
-    approver === principal.owner ||
-    approver === id;
-}
-
 /** Throws `conflict` if the checkpoint was answered or cancelled, and `expired` after its deadline. */
 export async function resumeCheckpoint(
-  context: ResumeContext,
+  context: ApproverContext,
   ref: CheckpointRef,
   by: CheckpointHolder,
   response: CheckpointResponse,
 ): Promise<StoredCheckpoint> {
   const stored = await loadCheckpoint(context, ref);
-  await assertMayAnswer(context, stored, by);
+  await assertMayAnswer(context, stored, by, response);
   assertWaiting(context, stored);
   if (response.deny !== true) {
     assertNotNull(ref, stored, response.value);
@@ -108,7 +62,7 @@ export async function resumeCheckpoint(
 
 /** Whether `by` is the checkpoint's holder: the actor whose answer it is waiting for. */
 export function isHolder(
-  { settings }: ResumeContext,
+  { settings }: ApproverContext,
   { spec: { holder } }: StoredCheckpoint,
   by: CheckpointHolder,
 ): boolean {
@@ -116,10 +70,24 @@ export function isHolder(
   return holder?.id === by.id && (holder.lifecycleUid === by.lifecycleUid || settings.auth === "open");
 }
 
-async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint, by: CheckpointHolder): Promise<void> {
+async function assertMayAnswer(
+  context: ApproverContext,
+  stored: StoredCheckpoint,
+  by: CheckpointHolder,
+  { deny }: CheckpointResponse,
+): Promise<void> {
   const approvers = approversOf(stored.spec);
   if (isHolder(context, stored, by)) return;
-  if (approvers !== null && (await approvalFilter(context, by))(approvers)) return;
+  const rights = await approvalRights(context, by);
+  if (approvers !== null && rights.maySee(approvers)) {
+    const why = deny === true ? undefined : rights.whyOnlyDeny(approvers);
+    if (why === undefined) return;
+    throw notExecuted(
+      ErrorCode.PermissionDenied,
+      `you may not approve this: ${why}`,
+      "ask another approver, or deny it",
+    );
+  }
   const who = parseDotForm(by.id);
   if (approvers?.isForReviewers === true && who !== undefined) {
     const needed = who.owner === approvers.owner ? ["approve"] : ["approve", "review"];

@@ -10,7 +10,7 @@ import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { parseRecordKey, recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { CheckpointStatus } from "../../../shared/checkpoints/rows.ts";
-import type { Approvers } from "./resume.ts";
+import type { Approvers } from "./approvers.ts";
 import type { CheckpointStore } from "./store.ts";
 
 export type WaitingEntry = CheckpointRef & {

@@ -23,7 +23,7 @@ import {
 import { type Proposal, ProposalsRow, type ServiceChange } from "../../../shared/user-services/rows.ts";
 import { isInstance } from "../../../shared/identity/rows/endpoints.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
-import { approvalFilter } from "../checkpoints/resume.ts";
+import { approvalRights } from "../checkpoints/approvers.ts";
 import { claimReferenceOf } from "../endpoints/assign.ts";
 import { callerView } from "../endpoints/caller-view.ts";
 import type { SpaceContext } from "../context.ts";
@@ -132,8 +132,8 @@ export async function managedBy(
     for await (const { value } of scanRows(context, recordFilter("services"), ProposalsRow))
       visible.push(...value.proposals);
   } else {
-    const mayApprove = await approvalFilter(context, { id: dotForm(caller.principal), lifecycleUid: caller.uid });
-    if (!mayApprove(caller.principal)) {
+    const rights = await approvalRights(context, { id: dotForm(caller.principal), lifecycleUid: caller.uid });
+    if (!rights.maySee({ owner: caller.principal.owner })) {
       const next = `${grantAdvice(caller.principal, "capability", "approve")}; it applies once the actor connects again`;
       throw notExecuted(ErrorCode.PermissionDenied, "this actor may not manage services", next);
     }

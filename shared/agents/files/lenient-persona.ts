@@ -7,7 +7,14 @@ import type { YamlFile } from "./yaml-file.ts";
 type Fields = Readonly<Record<string, unknown>>;
 
 /** In stored text, these fields can have any value. */
-const UNCHECKED_FIELDS: readonly string[] = ["promptFormat", "peers", "smallModel", "expandsMentions", "streaming"];
+const UNCHECKED_FIELDS: readonly string[] = [
+  "promptFormat",
+  "peers",
+  "smallModel",
+  "expandsMentions",
+  "streaming",
+  "approvers",
+];
 
 /** Like `parsePersona`, but leaves out an invalid value of those fields, with a warning. */
 export const parseLenientPersona = (text: string, file: string): ParsedPersona =>

@@ -63,7 +63,8 @@ function quoteDescription(lines: readonly string[], file: string, warnings: stri
       throw ambiguous(file, index, lines[index] ?? "");
     }
     const word = /[\w-]{2,}/.exec(lines[index] ?? "")?.[0] ?? "";
-    const similar = similarName(word, ["permissions", "permissionRules", "acceptFrom"]) ?? similarName(key, TOOL_LISTS);
+    const similar =
+      similarName(word, ["permissions", "permissionRules", "acceptFrom", "approvers"]) ?? similarName(key, TOOL_LISTS);
     if (similar === undefined) continue;
     warnings.push(`${file}:${index + 1}: ${word}: this line is read as part of the description, not as ${similar}`);
   }

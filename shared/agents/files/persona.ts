@@ -12,6 +12,7 @@ import type { A2aFields } from "./a2a-fields.ts";
 import type { ModelFields } from "./model-fields.ts";
 import { McpServers } from "./mcp-servers.ts";
 import { SandboxHost } from "../sandbox/settings.ts";
+import { APPROVER, MAX_APPROVERS } from "../../checkpoints/contract/approvers.ts";
 
 export { defaultAgentName } from "../../core/contract/agent-names.ts";
 
@@ -123,6 +124,11 @@ export const PersonaFields = z
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
     /** Decide requests before `permissions` does. */
     permissionRules: PermissionRules,
+    /** Who approves the calls that wait for a person. By default, the agent's owner. */
+    approvers: listOf(z.string().regex(APPROVER, "expected a name such as alice, alice.scout or owner.staff")).refine(
+      ({ length }) => length > 0 && length <= MAX_APPROVERS,
+      `expected 1 to ${MAX_APPROVERS} approvers`,
+    ),
     /** States that a program which Cotal cannot make ask for permission does so by itself. */
     programAsks: Flag,
     /** Commands that need no question under `permissions: ask`. `cotal do` sets this for its coder. */

@@ -154,7 +154,7 @@ function entriesOf(yaml: YamlFile, section: (typeof APPLICATION_SECTIONS)[number
 const pathFrom = (teamFile: string, path: string): string =>
   isAbsolute(path) ? path : join(dirname(teamFile), path.replaceAll("\\", "/"));
 
-const withCapability = (actor: TeamActor, capability: string): TeamActor => ({
+export const withCapability = (actor: TeamActor, capability: string): TeamActor => ({
   ...actor,
   capabilities: grantedCapabilities([...actor.capabilities, capability]),
 });

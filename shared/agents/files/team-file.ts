@@ -40,6 +40,7 @@ import {
   parseYamlFile,
   similarName,
 } from "./yaml-file.ts";
+import { connectApprovers } from "./team-approvers.ts";
 
 export type Team = {
   /** Identifies the team in its space. Without it, the file's path does. */
@@ -152,9 +153,11 @@ export function readTeamFile(file: string): Team {
     return resolveAgent({ yaml, file, team, model }, name, channelsOf(name));
   });
   const declared = agents.map(({ persona }) => persona);
-  const personas = declared.map((persona) => describePeers(persona, declared));
-  const roles = parseRoles(yaml, personas);
-  const application = parseApplication({ yaml, file, personas, roles });
+  const described = declared.map((persona) => describePeers(persona, declared));
+  const roles = parseRoles(yaml, described);
+  const sections = parseApplication({ yaml, file, personas: described, roles });
+  const { personas, actors } = connectApprovers(yaml, described, sections.actors);
+  const application = { ...sections, actors };
   // The holders of a role get generated names.
   const named = [...personas.filter(({ name }) => !roles.has(name)), ...application.actors];
   warnOfPeers(yaml, personas, application.actors, named);

@@ -14,7 +14,7 @@ export const CHANNEL_RIGHTS = ["subscribe", "allowSubscribe", "allowPublish"] as
 export type ChannelRight = (typeof CHANNEL_RIGHTS)[number];
 /** The fields that `personaPermissions` governs. */
 const GRANTS = [...CHANNEL_RIGHTS, "capabilities"] as const;
-const RIGHTS = [...GRANTS, "role", "permissions", "acceptFrom"] as const;
+const RIGHTS = [...GRANTS, "role", "permissions", "approvers", "acceptFrom"] as const;
 
 export type Right = {
   readonly right: (typeof RIGHTS)[number];

@@ -11,7 +11,7 @@ export const STATE_CLUSTER = defineBuiltinCluster({
   revision: 1,
   commands: [
     write("checkpoint", CheckpointArgs, CheckpointAnswer, { callers: ["cap:serve", "supervisor", "workflow"] }),
-    write("approvals", ApprovalsArgs, ApprovalsAnswer, { callers: ["cap:approve"] }),
+    write("approvals", ApprovalsArgs, ApprovalsAnswer, { callers: ["cap:approve", "cap:approve-named"] }),
     write("record", RecordArgs, RecordAnswer, { callers: ["cap:serve"] }),
   ],
 });

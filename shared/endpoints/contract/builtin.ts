@@ -10,7 +10,16 @@ import type { Effect } from "./schema/documents.ts";
 import type { EndpointName } from "./wire/names.ts";
 
 /** The capabilities that allow an agent to call built-in commands (§9). */
-export const CALLER_CAPABILITIES = ["serve", "spawn", "run", "approve", "review", "supervise", "admin"] as const;
+export const CALLER_CAPABILITIES = [
+  "serve",
+  "spawn",
+  "run",
+  "approve",
+  "approve-named",
+  "review",
+  "supervise",
+  "admin",
+] as const;
 
 /** A profile whose every holder may call a command. */
 export type CallerProfile =

@@ -10,6 +10,7 @@ import { ModelStep, ResultStep } from "./conversations.ts";
 import { REQUEST_ID, REQUEST_LIMITS, RequestReport, RequestState, RequestTarget } from "./requests.ts";
 import { TotalsArgs, TotalsPage } from "./totals.ts";
 import { RequestUsage } from "./usage.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 
 export const REQUEST_ADMIN_LIMITS = {
   pageRequests: 100,
@@ -65,6 +66,7 @@ export const RequestFilter = z.strictObject({
   /** The agent that the request was sent to, or that has worked on it. */
   agent: ActorPattern.optional(),
   sender: ActorPattern.optional(),
+  requester: added(2, ActorPattern),
   /** A thread's name, or the id of an A2A context. A request without a thread has its id as its thread. */
   thread: z.string().min(1).max(REQUEST_LIMITS.nameLength).optional(),
   createdAfter: z.number().optional(),

@@ -30,6 +30,18 @@ test("the example's file declares a service's actor, callers and a publication",
   expect(roles.get("classifier")).toMatchObject({ holders: 1, drainMs: 300_000 });
 });
 
+test("an approver is an actor of the file if it has one of that name, and otherwise a person", () => {
+  const withApprovers = (approvers: string, actors = "{lead: {}, other: {}}") =>
+    team("name: it", `agents: {writer: {agent: scripted, approvers: ${approvers}}}`, `actors: ${actors}`);
+  const { personas, application } = withApprovers("[lead, other.cli, owner]");
+  expect(personas[0].approvers).toEqual(["owner.lead", "other.cli", "owner"]);
+  expect(application.actors.map(({ capabilities }) => capabilities)).toEqual([["approve-named"], []]);
+  expect(() => withApprovers("[lead]", "{lead: {kind: caller}}")).toThrow("its approver lead is a caller");
+  expect(() => withApprovers("[writer]")).toThrow("its approver writer is an agent");
+  expect(() => withApprovers("[]")).toThrow("expected 1 to 16 approvers");
+  expect(() => withApprovers('"*"')).toThrow("expected a name such as alice");
+});
+
 test("a field of an agent that is named like a new section stays metadata", () => {
   const { personas, roles } = team("agents: {writer: {agent: scripted, role: write, holders: 3, url: '${X}'}}");
   expect(personas[0].metadata).toEqual({ holders: "3", url: "${X}" });

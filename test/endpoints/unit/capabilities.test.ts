@@ -88,6 +88,7 @@ describe("granting", () => {
       "serve",
       "run",
       "approve",
+      "approve-named",
       "review",
       "assign-roles",
       "any-target",

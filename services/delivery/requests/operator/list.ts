@@ -20,7 +20,7 @@ import type {
   RequestPage,
 } from "../../../../shared/requests/contract/admin.ts";
 import { isOpenState } from "../../../../shared/requests/contract/requests.ts";
-import { RequestRow } from "../../../../shared/requests/rows.ts";
+import { requesterOf, RequestRow } from "../../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest } from "../context.ts";
 import { settle } from "../settle.ts";
 import { stateOf } from "../state.ts";
@@ -91,11 +91,12 @@ function keyFilterOf({ sender = "*" }: RequestFilter): string {
 }
 
 function matchesNamesAndTimes(request: RequestRow, filter: RequestFilter): boolean {
-  const { sender, role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
+  const { sender, requester, role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
   const { to, createdAt } = request;
   const agents = [request.agent, "agent" in to ? to.agent : undefined];
   return (
     (sender === undefined || isActor(dotForm(request.sender), sender)) &&
+    (requester === undefined || isActor(requesterOf(request).id, requester)) &&
     (role === undefined || ("role" in to && to.role === role)) &&
     (agent === undefined || agents.some((address) => isActor(address, agent))) &&
     createdAt > createdAfter &&

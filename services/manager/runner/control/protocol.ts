@@ -21,6 +21,7 @@ import type { Sandbox } from "../../sandbox/place.ts";
 import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
 import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
 import type { TracingVariables } from "../../../../shared/core/tracing/tracer.ts";
+import type { HeldCall } from "../../../../shared/checkpoints/contract/held-call.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
@@ -136,6 +137,9 @@ export type PermissionRequest = {
   /** The id of the request that the agent works on, if any. */
   readonly forRequest?: string | undefined;
   readonly requester?: Requester | undefined;
+  readonly call?: Pick<HeldCall, "server" | "tool" | "arguments" | "requestText"> | undefined;
+  /** Those of the persona with which the runner has started. */
+  readonly approvers?: readonly string[] | undefined;
   readonly expiresAt: number;
 };
 

@@ -1,6 +1,6 @@
 /**
  * Applies the persona's `permissionRules` and `permissions` to tool calls. Open requests appear in the runner's status.
- * The manager turns each into an approval for the agent's owner, and passes the answer to `decide`.
+ * The manager turns each into an approval, and passes the answer to `decide`.
  */
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import type { ToolUse, Work } from "../work/work.ts";
@@ -16,12 +16,15 @@ import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "../store.ts";
 import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
-import { type CallFacts, mcpToolOf, readToolCall, withOpenCodeTool } from "./tool-call.ts";
+import { type CallFacts, argumentsOf, mcpToolOf, readToolCall, withOpenCodeTool } from "./tool-call.ts";
 import { readsAttachedFiles } from "../prompts/attached-files.ts";
+import { keepStart } from "../../../../shared/core/contract/shorten.ts";
+import type { Redactor } from "../secrets/redact.ts";
 
 const MAX_OPEN = 16;
 const MAX_APPROVED_CALLS = 1024;
 const MAX_TITLE_LENGTH = 2000;
+const MAX_REQUEST_TEXT_LENGTH = 1000;
 /** What fits in one approval. A larger call is denied, because a person must see all that they approve. */
 const MAX_CALL_BYTES = 60_000;
 
@@ -61,7 +64,7 @@ const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown))
 
 /** See `Turn`. */
 type AskingTurn = {
-  readonly work: Pick<Work, "request" | "requester">;
+  readonly work: Pick<Work, "request" | "requester" | "message">;
   readonly tools: ToolUse;
   readonly wait: <T>(promise: Promise<T>) => Promise<T>;
 };
@@ -69,7 +72,7 @@ type TurnOf = (thread: string | undefined) => AskingTurn | undefined;
 
 export function createPermissions(context: RunnerContext, store: Store, turnOf?: TurnOf): Permissions {
   const { launch, status, transcript, timings } = context;
-  const { permissions: policy, permissionRules: rules = [] } = launch.persona;
+  const { permissions: policy, permissionRules: rules = [], approvers } = launch.persona;
   const approvalMs = isModelAgent(context) ? timings.modelApprovalMs : timings.approvalMs;
   const cwd = realPath("/", launch.cwd) ?? launch.cwd;
   /** Calls that a person has approved for the program, and that have yet to reach their MCP server. */
@@ -94,6 +97,7 @@ export function createPermissions(context: RunnerContext, store: Store, turnOf?:
         ...question.shown,
         ...(forRequest && { forRequest }),
         requester: work?.requester,
+        approvers,
         expiresAt,
       };
       const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), approvalMs);
@@ -150,7 +154,13 @@ export function createPermissions(context: RunnerContext, store: Store, turnOf?:
       facts.command === undefined
         ? undefined
         : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
-    const shown = fits({ title, detail, details }) ? { title, detail, details } : { title, detail };
+    const about = { ...facts.mcp, requestText: requestTextOf(turnOf?.(thread)?.work, transcript) };
+    const args = facts.mcp === undefined ? undefined : transcript.redactValue(argumentsOf(call));
+    // The command and the arguments only repeat a part of `detail`.
+    const shown = [
+      { title, detail, details, call: { ...about, arguments: args } },
+      { title, detail, call: about },
+    ].find(fits) ?? { title, detail };
     const asking = ask({ name, exact, thread, shown }, options?.held);
     const decision = await (turnOf?.(thread)?.wait(asking) ?? asking);
     if (decision.allow === true && facts.mcp !== undefined && options?.held === undefined)
@@ -193,6 +203,13 @@ export function createPermissions(context: RunnerContext, store: Store, turnOf?:
       for (const { settle } of openIn(thread)) settle({ allow: undefined }, "Withdrawn");
     },
   };
+}
+
+/** A turn that a peer's reply has started does not have the text. */
+function requestTextOf(work: AskingTurn["work"] | undefined, { redactWords }: Redactor): string | undefined {
+  const id = work?.request?.id;
+  if (work === undefined || requestIdOf(id) === undefined || work.message.id !== id) return undefined;
+  return keepStart(redactWords(work.message.text ?? ""), MAX_REQUEST_TEXT_LENGTH, "…");
 }
 
 function exactCommand({ command, directory: given }: CallFacts, cwd: string): ExactCommand | undefined {

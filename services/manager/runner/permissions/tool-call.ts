@@ -46,6 +46,10 @@ export function mcpToolOf(call: unknown): McpTool | undefined {
   return prefix === "mcp" && tool.length > 0 ? named(server, tool.join("__")) : undefined;
 }
 
+/** Returns the arguments of an MCP call. Codex's adapter wraps them. */
+export const argumentsOf = (call: ToolCallUpdate): unknown =>
+  at(call, "_meta", "is_mcp_tool_call") === true ? at(call, "rawInput", "arguments") : call.rawInput;
+
 /** Adds the mark that `mcpToolOf` reads. */
 export const asMcpCall = (call: ToolCallUpdate, mcp: McpTool): ToolCallUpdate => ({
   ...call,

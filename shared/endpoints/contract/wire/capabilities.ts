@@ -27,6 +27,8 @@ export const CapabilityName = {
   Run: "run",
   /** For people only. A managed agent or `cotal mcp` never has it. */
   Approve: "approve",
+  /** The part of `approve` that allows answering the approvals which name the actor. */
+  ApproveNamed: "approve-named",
   /** Allows reading every run of the space and, with `approve`, answering their checkpoints. */
   Review: "review",
   /** Allows giving a child actor any role. Otherwise a child can hold only its parent's role. */
@@ -34,6 +36,10 @@ export const CapabilityName = {
   /** Adds the target mode `any` to the commands of the actor's other capabilities. It is never passed on (§13.2). */
   AnyTarget: "any-target",
 } as const;
+
+/** Returns the capability in the list with which its holder answers approvals, if it has one. */
+export const approvingCapability = (list: readonly string[]): string | undefined =>
+  list.find((name) => name === CapabilityName.Approve || name === CapabilityName.ApproveNamed);
 
 /** Maximum number of capabilities per actor (§9). */
 export const MAX_CAPABILITIES = 32;
