@@ -23,6 +23,9 @@ import { withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { adminCredentials, isOperator } from "../../identity/identity.ts";
 import type { Invocation } from "../../program.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { listPeople, namesOf } from "../../../shared/messaging/client/presence/people.ts";
+import { personAddress } from "../../../shared/messaging/client/publish/recipient.ts";
 
 const DEADLINE = { deadlineMs: 15_000 };
 
@@ -49,6 +52,12 @@ export async function withOperator<T>(
 
 export type Paging = { readonly limit: number; readonly cursor?: number | undefined };
 
+/** A person's name comes before an actor's. */
+async function addressOfRequester(call: Call, name: string): Promise<string> {
+  const person = personAddress(namesOf(await listPeople({ call })), name);
+  return person === undefined ? name.replaceAll("-", "_") : dotForm(person);
+}
+
 /** Returns fewer than `limit` only if there are no more, or if `searchMs` has passed. Then the page has a cursor. */
 export async function listRequests(
   call: Call,
@@ -57,10 +66,16 @@ export async function listRequests(
   searchMs = Infinity,
 ): Promise<RequestPage> {
   const stopAt = performance.now() + searchMs;
+  const requester = filter.requester && (await addressOfRequester(call, filter.requester));
   const requests: RequestEntry[] = [];
   let cursor = from;
   do {
-    const args = { ...filter, cursor, limit: Math.min(limit - requests.length, REQUEST_ADMIN_LIMITS.pageRequests) };
+    const args = {
+      ...filter,
+      requester,
+      cursor,
+      limit: Math.min(limit - requests.length, REQUEST_ADMIN_LIMITS.pageRequests),
+    };
     const page = await callBuiltin(call, REQUEST_ADMIN_CLUSTER, "request-list", withoutUnset(args), DEADLINE);
     requests.push(...page.requests);
     ({ cursor } = page);

@@ -12,6 +12,8 @@ import { type Invocation, handle } from "../../program.ts";
 import { peerLabels } from "../../messaging/format-peers.ts";
 import { addressesIn, formatSpan, noteOf, otherRequester, recipientOf } from "./describe.ts";
 import { listRequests, withOperator } from "./connection.ts";
+import { loadNames } from "../../../shared/messaging/client/presence/people.ts";
+import type { Names } from "../../../shared/identity/contract/people.ts";
 
 type Options = Pick<RequestFilter, "role" | "agent" | "sender" | "requester" | "thread"> & {
   readonly status?: readonly string[];
@@ -34,7 +36,7 @@ export function addListCommand(task: Command): void {
     .option("--role <role>", "sent to this role", parseRole)
     .option("--agent <actor>", "sent to this agent, or worked on by it", actorOption("--agent"))
     .option("--sender <actor>", "sent by this actor", actorOption("--sender"))
-    .option("--requester <actor>", "sent by this actor, or by others on its behalf", actorOption("--requester"))
+    .option("--requester <actor>", "sent by this person or actor, or on their behalf", parseRequester)
     .option("--thread <name>", "in a thread of this name, or an A2A context with this id", parseThread)
     .option("--since <time>", "sent within this time, such as 15m or 2d", lifetimeOption("--since"))
     .option("--older-than <time>", "sent longer ago than this", lifetimeOption("--older-than"))
@@ -51,6 +53,13 @@ export function parseRole(text: string): string {
 function parseThread(text: string): string {
   if (text !== "" && text.length <= REQUEST_LIMITS.nameLength) return text;
   throw new UsageError(`--thread takes a name of 1 to ${REQUEST_LIMITS.nameLength} characters`);
+}
+
+/** A person's name can have hyphens, which an actor's cannot. */
+function parseRequester(text: string): string {
+  const name = text.replace(/^@/, "");
+  if (isActorPattern(name.replaceAll("-", "_"))) return name;
+  throw new UsageError(`--requester takes a name or OWNER.ACTOR, not ${JSON.stringify(text)}`);
 }
 
 export function actorOption(name: string): (text: string) => string {
@@ -88,14 +97,16 @@ async function list(invocation: Invocation<Options>): Promise<void> {
     createdAfter: since && now - since,
     createdBefore: olderThan && now - olderThan,
   };
-  const { requests, cursor } = await withOperator(invocation, (call) => listRequests(call, filter, options));
+  const [{ requests, cursor }, names] = await withOperator(invocation, (call) =>
+    Promise.all([listRequests(call, filter, options), out.json ? {} : loadNames({ call })]),
+  );
   for (const request of requests) out.item({ kind: "request-entry", ...request });
-  out.lines(...(requests.length === 0 ? ["No requests match."] : tableOf(requests, now)));
+  out.lines(...(requests.length === 0 ? ["No requests match."] : tableOf(requests, now, names)));
   if (cursor !== undefined) out.item({ kind: "more", cursor }, `For older ones, add: --cursor ${cursor}`);
 }
 
-function tableOf(requests: readonly RequestEntry[], now: number): string[] {
-  const { label, footer } = peerLabels(requests.flatMap(addressesIn), undefined);
+function tableOf(requests: readonly RequestEntry[], now: number, names: Names): string[] {
+  const { label, footer } = peerLabels(requests.flatMap(addressesIn), undefined, names);
   const nameOf = (id: string): string => label({ id });
   const rows = requests.map((request) => {
     const { id, state, sender, createdAt, endedAt } = request;

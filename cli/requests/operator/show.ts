@@ -25,6 +25,7 @@ import { withOperator } from "./connection.ts";
 import { type Axis, axisOf, barOf, guidesOf } from "./tree-layout.ts";
 import type { RequestTree, TreeNode } from "./tree-shape.ts";
 import { readTree } from "./tree.ts";
+import { loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
 const BAR_COLUMNS = 24;
 const TITLE_COLUMNS = 40;
@@ -55,9 +56,11 @@ export function addShowCommand(task: Command): void {
 
 async function show(invocation: Invocation<object>, id = ""): Promise<void> {
   const { out } = invocation;
-  const tree = await withOperator(invocation, (call) => readTree(call, id));
+  const [tree, names] = await withOperator(invocation, (call) =>
+    Promise.all([readTree(call, id), out.json ? {} : loadNames({ call })]),
+  );
   const addresses = tree.nodes.flatMap(({ request, by }) => (request ? addressesIn(request) : (by ?? [])));
-  const { label, footer } = peerLabels(addresses, undefined);
+  const { label, footer } = peerLabels(addresses, undefined, names);
   const nameOf: NameOf = (address) => label({ id: address });
   out.item(
     { kind: "request-tree", ...tree },

@@ -105,7 +105,7 @@ test("a named approver sees the call, its requester and its request, and nothing
   const unnamed = await heldFor(space.session);
   const ticket = await ann.request({ role: "desk" }, "reset_password ann_7", { thread: "ticket-7" });
   const held = await heldFor(alice);
-  const [child] = await space.json("task", "list", "--requester", ann.me.id, "--role", "accounts", "--status", "open");
+  const [child] = await space.json("task", "list", "--requester", "ann", "--role", "accounts", "--status", "open");
   expect(held.call).toMatchObject({
     server: "it",
     tool: "reset_password",
@@ -119,8 +119,8 @@ test("a named approver sees the call, its requester and its request, and nothing
     /reset_password.*\n.*"user":"ann_7".*\n +requester: ann, in the thread "ticket-7"\n +request: req_/,
   );
   expect(out).not.toContain("make");
-  expect((await space.run("task", "list", "--role", "accounts")).out).toMatch(/ desk for \S+ +accounts /);
-  expect((await space.run("task", "show", String(child.id))).out).toMatch(/from +desk\n +for +\S+\n/);
+  expect((await space.run("task", "list", "--role", "accounts")).out).toMatch(/desk for ann +accounts /);
+  expect((await space.run("task", "show", String(child.id))).out).toMatch(/from +\S*desk\n +for +ann\n/);
   expect(await space.json("task", "list", "--requester", "portal")).toEqual([]);
 
   const notified = () =>
