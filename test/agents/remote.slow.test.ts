@@ -286,7 +286,7 @@ test("its agent's approval names the requester, and is erased with the request",
   expect(held.call).toMatchObject({ requester: { id: laptop.session.me.id }, request: request.id });
   await approvals.approve(held);
   await request.result();
-  expect((await space.run("task", "erase", request.id, "--yes")).out).toContain("1 approval");
+  expect((await space.run("task", "erase", request.id, "--yes")).out).toContain("1 agent approval");
 });
 
 test("W136R.04 a manager that cannot renew reports it, keeps its agents and starts none", async () => {

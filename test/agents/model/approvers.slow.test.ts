@@ -78,7 +78,9 @@ actors:
 
 afterAll(async () => {
   await space.stop();
-  for (const stop of [model.stop, tools.stop, receiver.close]) await stop();
+  model.stop();
+  tools.stop();
+  receiver.close();
 });
 
 test("team up lets the file's actor approve, and says what a named person lacks", async () => {
@@ -145,7 +147,7 @@ test("a named approver sees the call, its requester and its request, and nothing
   await approvalsOf(space.session).approve(unnamed);
 
   const erased = await space.run("task", "erase", "--caller", ann.me.id, "--yes");
-  expect(erased.out).toContain("1 approval");
+  expect(erased.out).toContain("1 agent approval");
   await expect(approvalsOf(alice).deny(held)).rejects.toThrow(/removed|has no checkpoint/);
 }, 120_000);
 
