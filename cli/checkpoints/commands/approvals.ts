@@ -125,11 +125,12 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
 
 function requesterLines({ requester, isOwnAgent, request }: HeldCall, { viewer, names }: Labels): string[] {
   if (requester === undefined) return [];
-  const { id, thread } = requester;
+  const { id, name, thread } = requester;
+  const label = name === undefined ? addressLabel(id, viewer, names) : `${JSON.stringify(name)} (${addressLabel(id, viewer, names)})`;
   const inThread = thread === undefined || thread === request ? "" : `, in the thread ${JSON.stringify(thread)}`;
   const isViewersOwn = isOwnAgent === true && id.startsWith(`${viewer}.`);
   return [
-    ...(isViewersOwn ? [] : [`  requester: ${oneLine(addressLabel(id, viewer, names) + inThread)}`]),
+    ...(isViewersOwn ? [] : [`  requester: ${oneLine(label + inThread)}`]),
     ...(request === undefined ? [] : [`  request: ${oneLine(request)}`]),
   ];
 }

@@ -12,9 +12,11 @@ export const addressesIn = ({ sender, requester = sender, to, agent }: RequestEn
   ...(agent === undefined ? [] : [agent]),
 ];
 
-/** Returns undefined if the request is for its sender. */
-export const otherRequester = ({ sender, requester }: RequestEntry, nameOf: NameOf): string | undefined =>
-  requester === undefined || requester === sender ? undefined : nameOf(requester);
+/** Returns undefined if the sender says it all. An admitted person's name is in quotes, so that it cannot pass for a member's. */
+export function otherRequester({ sender, requester = sender, requesterName }: RequestEntry, nameOf: NameOf): string | undefined {
+  if (requesterName !== undefined) return JSON.stringify(requesterName);
+  return requester === sender ? undefined : nameOf(requester);
+}
 
 /** `@billing` for an agent, and `triage (helper)` for a role and its holder. */
 export function recipientOf({ to, agent }: RequestEntry, nameOf: NameOf): string {

@@ -66,11 +66,12 @@ const callData = ({ server, tool, requester, request }: HeldCall): Record<string
   ...(server && { server: plain(server) }),
   ...(tool && { tool: plain(tool) }),
   ...(requester && parseDotForm(requester.id) && { requester: requester.id }),
+  ...(requester?.name && { requesterName: plain(requester.name) }),
   ...(request && REQUEST_ID.test(request) && { requestId: request }),
 });
 
 function describeCall({ tool, requester, isOwnAgent }: HeldCall, owner: string, names: Names): string {
-  const who = requester === undefined || isOwnAgent === true ? undefined : addressLabel(requester.id, owner, names);
+  const who = requester === undefined || isOwnAgent === true ? undefined : (requester.name ?? addressLabel(requester.id, owner, names));
   return `${tool ? ` Tool: ${plain(tool)}.` : ""}${who === undefined ? "" : ` Requester: ${plain(who)}.`}`;
 }
 

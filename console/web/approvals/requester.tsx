@@ -12,9 +12,9 @@ export function HeldCallFacts({ call }: { call: HeldCall }): VNode | null {
   const { requester, request, requestText } = call;
   const labelOf = useContext(ActorLabel);
   if (requester === undefined || (call.isOwnAgent === true && request === undefined)) return null;
-  const { id, thread } = requester;
+  const { id, name, thread } = requester;
   const facts = {
-    Requester: <span title={id}>{labelOf(id)}</span>,
+    Requester: <span title={id}>{name === undefined ? labelOf(id) : <Revealed text={JSON.stringify(name)} />}</span>,
     Thread: thread === undefined || thread === request ? undefined : <Revealed text={thread} />,
     Request: request && <span class="mono">{request}</span>,
   };

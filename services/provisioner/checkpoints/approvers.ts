@@ -22,6 +22,8 @@ import { Person } from "../../../shared/identity/rows/people.ts";
 import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 import type { SpaceContext } from "../context.ts";
 import type { CheckpointStore } from "./store.ts";
+import { toUsername } from "../../../shared/identity/contract/profile.ts";
+import type { Requester } from "../../../shared/requests/contract/requester.ts";
 
 export type ApproverContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 
@@ -29,8 +31,8 @@ export type Approvers = Pick<ApprovalRequest, "owner" | "approver"> & {
   readonly isForReviewers?: boolean;
   /** The `approvers` of the persona that asks. */
   readonly named?: readonly string[] | undefined;
-  /** The requester, as `owner.actor`, unless the agent is their own. */
-  readonly barred?: string | undefined;
+  /** The requester, unless the agent is their own. */
+  readonly barred?: Requester | undefined;
 };
 
 export type ApprovalRights = {
@@ -51,7 +53,7 @@ export function approversOf({ endpoint, holder, approval }: CheckpointSpec): App
   const { owner, approver } = approval;
   const { approvers: named, requester, isOwnAgent } = heldCallOf(endpoint, approval) ?? {};
   const isForReviewers = endpoint === EndpointName.Workflow && holder === undefined && !isBudgetQuestion(approval);
-  return { owner, approver, isForReviewers, named, barred: isOwnAgent === true ? undefined : requester?.id };
+  return { owner, approver, isForReviewers, named, barred: isOwnAgent === true ? undefined : requester };
 }
 
 /** Returns the rights of a lifecycle, according to its current capabilities. */
@@ -96,6 +98,13 @@ function isNamed({ owner, approver, named = [] }: Approvers, candidate: Candidat
  * programs and approvers all have that owner.
  */
 function isRequester({ owner, barred }: Approvers, candidate: Candidate): boolean {
-  if (candidate.owner === owner) return barred === dotForm(candidate);
-  return barred?.split(".")[0] === candidate.owner;
+  if (barred === undefined) return false;
+  if (candidate.owner === owner) return barred.id === dotForm(candidate);
+  return barred.id.split(".")[0] === candidate.owner || mayBeSamePerson(barred.name, candidate.person);
+}
+
+/** Only the name connects a person whom a publication has admitted with a member. A second Ann is `ann-2`. */
+function mayBeSamePerson(admitted: string | undefined, member: string | undefined): boolean {
+  if (admitted === undefined || member === undefined) return false;
+  return [member, member.replace(/-\d+$/, "")].includes(toUsername(admitted));
 }

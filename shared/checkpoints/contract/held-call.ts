@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import type { ApprovalRequest } from "./shapes.ts";
+import { Requester } from "../../requests/contract/requester.ts";
 
 /** A tool call that waits for an approval. Secrets that Cotal recognises are redacted. */
 export type HeldCall = {
@@ -13,8 +14,8 @@ export type HeldCall = {
   readonly tool?: string | undefined;
   /** Those of such a tool. Very large ones are only in the approval's `prompt`. */
   readonly arguments?: unknown;
-  /** Whom the agent works for, as `owner.actor`, and that sender's thread. */
-  readonly requester?: { readonly id: string; readonly thread?: string | undefined } | undefined;
+  /** Whom the agent works for. */
+  readonly requester?: Requester | undefined;
   /** Set if the agent is the requester's own, so that the requester may approve. */
   readonly isOwnAgent?: boolean | undefined;
   /** The id of the request that the agent works on. */
@@ -25,12 +26,12 @@ export type HeldCall = {
   readonly approvers?: readonly string[] | undefined;
 };
 
-export const HeldCall: z.ZodType<HeldCall> = z
+const Details: z.ZodType<HeldCall> = z
   .object({
     server: z.string(),
     tool: z.string(),
     arguments: z.unknown(),
-    requester: z.object({ id: z.string(), thread: z.string().optional() }),
+    requester: Requester,
     isOwnAgent: z.boolean(),
     request: z.string(),
     requestText: z.string(),
@@ -40,4 +41,4 @@ export const HeldCall: z.ZodType<HeldCall> = z
 
 /** Any endpoint can write `details`, so only the manager's count. */
 export const heldCallOf = (endpoint: string, { details }: ApprovalRequest): HeldCall | undefined =>
-  endpoint === EndpointName.Manager ? HeldCall.safeParse(details).data : undefined;
+  endpoint === EndpointName.Manager ? Details.safeParse(details).data : undefined;

@@ -38,6 +38,8 @@ export const RequestEntry = z.object({
   sender: z.string(),
   /** Whom it is for, as `owner.actor`. */
   requester: unlisted(z.string()),
+  /** Set if that is a person whom a publication has admitted. */
+  requesterName: unlisted(z.string()),
   to: RequestTarget,
   agent: z.string().optional(),
   /** Unset if the request has no thread, or has been erased. */

@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SignJWT, decodeJwt, importJWK } from "jose";
+import OpenAI from "openai";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { loadOrCreateDevIssuer } from "../../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
@@ -14,6 +15,7 @@ import { cli } from "../../support/programs/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { startReceiver } from "../../webhooks/support/webhooks.ts";
 import { POLL } from "./agents.ts";
+import { issueToken } from "../../a2a/support.ts";
 
 const DENIED = { code: "permission-denied" };
 const OWN_CALL = { ...DENIED, message: expect.stringContaining("the call is for your own request") };
@@ -54,7 +56,7 @@ async function heldFor(session: Session) {
 }
 
 beforeAll(async () => {
-  space = await startManagedSpace();
+  space = await startManagedSpace({}, undefined, ["a2a"]);
   teamFile = join(space.workspace, "cotal.yaml");
   writeFileSync(
     teamFile,
@@ -178,6 +180,20 @@ test("a team's actor approves the calls of the team's other actors, but not its 
   expect((await space.run("approve", held.id, "--as", "lead")).err).toEqual(OWN_CALL.message);
   await approvalsOf(await connectAs("bob")).approve(held);
   expect((await own.result()).text).toContain("reset for lead");
+}, 120_000);
+
+test("a person whom a publication admits is shown by name, and cannot approve as the member of that name", async () => {
+  const apiKey = await issueToken(space, "web");
+  const [{ url }] = await space.json("agent", "publish", "help", "--role", "desk", "--chat", "--trust", "web");
+  const chat = new OpenAI({ baseURL: `${String(url)}/v1`, apiKey, defaultHeaders: { "x-cotal-user": "Alice@example.com" } });
+  const reply = chat.chat.completions.create({ model: "help", messages: [{ role: "user", content: "reset_password a" }] }).then(({ choices }) => choices[0].message.content);
+  const alice = await connectAs("alice");
+  const held = await heldFor(alice);
+  expect((await space.run("approvals")).out).toMatch(/requester: "alice@example.com" \(person_/i);
+  expect((await space.run("task", "list", "--status", "open")).out).toMatch(/desk for "alice@example.com"/i);
+  await expect(approvalsOf(alice).approve(held)).rejects.toMatchObject(OWN_CALL);
+  await approvalsOf(await connectAs("bob")).approve(held);
+  expect(await reply).toContain("reset for a");
 }, 120_000);
 
 test("an actor approves its own call to an agent that it has spawned, and to no other of its owner's", async () => {

@@ -23,6 +23,7 @@ export async function entryOf(context: RequestContext, request: RequestRow): Pro
     state: stateOf(request),
     sender: dotForm(request.sender),
     requester: requesterOf(request).id,
+    requesterName: erasedAt === undefined ? requesterOf(request).name : undefined,
     to,
     agent,
     thread: erasedAt === undefined ? request.thread : undefined,
