@@ -126,7 +126,10 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
 function requesterLines({ requester, isOwnAgent, request }: HeldCall, { viewer, names }: Labels): string[] {
   if (requester === undefined) return [];
   const { id, name, thread } = requester;
-  const label = name === undefined ? addressLabel(id, viewer, names) : `${JSON.stringify(name)} (${addressLabel(id, viewer, names)})`;
+  const label =
+    name === undefined
+      ? addressLabel(id, viewer, names)
+      : `${JSON.stringify(name)} (${addressLabel(id, viewer, names)})`;
   const inThread = thread === undefined || thread === request ? "" : `, in the thread ${JSON.stringify(thread)}`;
   const isViewersOwn = isOwnAgent === true && id.startsWith(`${viewer}.`);
   return [

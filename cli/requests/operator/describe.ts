@@ -13,7 +13,10 @@ export const addressesIn = ({ sender, requester = sender, to, agent }: RequestEn
 ];
 
 /** Returns undefined if the sender says it all. An admitted person's name is in quotes, so that it cannot pass for a member's. */
-export function otherRequester({ sender, requester = sender, requesterName }: RequestEntry, nameOf: NameOf): string | undefined {
+export function otherRequester(
+  { sender, requester = sender, requesterName }: RequestEntry,
+  nameOf: NameOf,
+): string | undefined {
   if (requesterName !== undefined) return JSON.stringify(requesterName);
   return requester === sender ? undefined : nameOf(requester);
 }

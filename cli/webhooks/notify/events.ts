@@ -71,7 +71,10 @@ const callData = ({ server, tool, requester, request }: HeldCall): Record<string
 });
 
 function describeCall({ tool, requester, isOwnAgent }: HeldCall, owner: string, names: Names): string {
-  const who = requester === undefined || isOwnAgent === true ? undefined : (requester.name ?? addressLabel(requester.id, owner, names));
+  const who =
+    requester === undefined || isOwnAgent === true
+      ? undefined
+      : (requester.name ?? addressLabel(requester.id, owner, names));
   return `${tool ? ` Tool: ${plain(tool)}.` : ""}${who === undefined ? "" : ` Requester: ${plain(who)}.`}`;
 }
 

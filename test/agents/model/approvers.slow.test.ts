@@ -185,8 +185,14 @@ test("a team's actor approves the calls of the team's other actors, but not its 
 test("a person whom a publication admits is shown by name, and cannot approve as the member of that name", async () => {
   const apiKey = await issueToken(space, "web");
   const [{ url }] = await space.json("agent", "publish", "help", "--role", "desk", "--chat", "--trust", "web");
-  const chat = new OpenAI({ baseURL: `${String(url)}/v1`, apiKey, defaultHeaders: { "x-cotal-user": "Alice@example.com" } });
-  const reply = chat.chat.completions.create({ model: "help", messages: [{ role: "user", content: "reset_password a" }] }).then(({ choices }) => choices[0].message.content);
+  const chat = new OpenAI({
+    baseURL: `${String(url)}/v1`,
+    apiKey,
+    defaultHeaders: { "x-cotal-user": "Alice@example.com" },
+  });
+  const reply = chat.chat.completions
+    .create({ model: "help", messages: [{ role: "user", content: "reset_password a" }] })
+    .then(({ choices }) => choices[0].message.content);
   const alice = await connectAs("alice");
   const held = await heldFor(alice);
   expect((await space.run("approvals")).out).toMatch(/requester: "alice@example.com" \(person_/i);
