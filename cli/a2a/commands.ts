@@ -1,5 +1,5 @@
 /** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A, MCP and chat clients. */
-import { providerOf } from "../../shared/identity/contract/provider.ts";
+import { providerOf } from "../../shared/identity/provider-settings.ts";
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { webhookPaths } from "../../launcher/stack/notifier.ts";

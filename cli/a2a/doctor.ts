@@ -36,6 +36,7 @@ export function publicationFindings(target: Target): Promise<Finding[] | undefin
     return [
       ...(expectsServer ? await serverFindings(target, client, stored) : []),
       ...shadowFindings(located, stored),
+      ...(await providerFindings(target, client, publications)),
       ...(await mistakesIn(client, publications)),
     ];
   });
@@ -46,7 +47,8 @@ export function mistakesOf(target: Target, name: string): Promise<Finding[]> {
   return withClient(target, operatorCredentials(target), async (client) => {
     const { located } = await readWhatCanBeRead(target, client);
     const publications = located.map(({ publication }) => publication);
-    return mistakesIn(client, publications, name);
+    const own = publications.filter((each) => each.name === name);
+    return [...(await providerFindings(target, client, own)), ...(await mistakesIn(client, publications, name))];
   });
 }
 
@@ -75,6 +77,27 @@ async function serverFindings(target: Target, { call }: CommandClient, names: re
     const consequence = names.length === 0 ? "" : `, so it does not serve ${names.join(", ")}`;
     return [{ check: PUBLICATIONS_CHECK, level: "error", message: message + consequence, next }];
   }
+}
+
+async function providerFindings(
+  target: Target,
+  { call }: CommandClient,
+  publications: readonly Publication[],
+): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const { name } of publications.filter(({ people }) => people?.provider !== undefined)) {
+    // `serverFindings` reports a server that does not answer.
+    const problem = (await askServer(target, call, name).catch(() => undefined))?.providerProblem;
+    if (problem === undefined) continue;
+    const next = "compare the issuer with the claim iss of a token, and let the A2A server reach it";
+    findings.push({
+      check: PUBLICATIONS_CHECK,
+      level: "error",
+      message: `nobody can sign in to ${name}: ${problem}`,
+      next,
+    });
+  }
+  return findings;
 }
 
 const shadowFindings = (located: readonly Located[], stored: readonly string[]): Finding[] =>

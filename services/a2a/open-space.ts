@@ -81,7 +81,9 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
       if (name === undefined) return { baseUrl };
       await checkDependencies();
       await assertCardIsServed(server.localUrl + server.pathOf(space), name);
-      return { baseUrl, servesMcp: (await publications.find(name))?.mcp === true };
+      const { mcp, people: { provider } = {} } = (await publications.find(name)) ?? {};
+      const providerProblem = provider && (await (await import("./people.ts")).problemOf(provider));
+      return { baseUrl, servesMcp: mcp === true, providerProblem };
     },
   });
   // The endpoint is not registered, because only the operator calls it.

@@ -5,7 +5,7 @@ import { ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract
 import type { Principal } from "../../shared/core/contract/principals.ts";
 import { satisfiesRule, verifiedEmail } from "../../shared/identity/contract/claim-rules.ts";
 import type { PersonEnrolArgs } from "../../shared/identity/contract/person-actor.ts";
-import { issuerKeys } from "../../shared/identity/server/issuer-keys.ts";
+import { IssuerMismatchError, issuerKeys } from "../../shared/identity/server/issuer-keys.ts";
 
 /** Someone whose identity the server has checked. */
 export type Person = Principal & Omit<PersonEnrolArgs, "secretDigest">;
@@ -30,6 +30,16 @@ export async function nameInToken(provider: Provider, token: string): Promise<st
   return { refusal: "not-admitted", message: `your token lacks the claim ${provider.claim}, or it is not verified` };
 }
 
+/** The keys are fetched for any token that names a usable algorithm. */
+const UNSIGNED_TOKEN = `${Buffer.from('{"alg":"RS256"}').toString("base64url")}.e30.e30`;
+
+/** Returns undefined if the provider's keys can be fetched. */
+export const problemOf = (provider: Provider): Promise<string | undefined> =>
+  verify(provider, UNSIGNED_TOKEN).then(
+    () => undefined,
+    (thrown: unknown) => toCotalError(thrown).message,
+  );
+
 /** Returns the error if the token is at fault. */
 async function verify({ issuer, audience }: Provider, token: string): Promise<JWTPayload | Error> {
   const keys = keysByIssuer.get(issuer) ?? issuerKeys({ issuer, now: Date.now });
@@ -39,6 +49,7 @@ async function verify({ issuer, audience }: Provider, token: string): Promise<JW
     return (await jwtVerify(token, keys, { issuer, audience, ...checks })).payload;
   } catch (thrown) {
     if (thrown instanceof errors.JOSEError && !(thrown instanceof errors.JWKSInvalid)) return thrown;
-    throw notExecuted(ErrorCode.Unavailable, `cannot fetch the keys of ${issuer}: ${toCotalError(thrown).message}`);
+    const cause = thrown instanceof IssuerMismatchError ? "it names itself differently" : toCotalError(thrown).message;
+    throw notExecuted(ErrorCode.Unavailable, `cannot fetch the keys of ${issuer}: ${cause}`);
   }
 }

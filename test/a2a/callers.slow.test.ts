@@ -5,6 +5,7 @@ import { type Call, agentMessage, cardOf, startScriptedServer, taskOf } from "..
 import { freePort } from "../support/broker/nats-server.ts";
 import { matching } from "../support/programs/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
+import { mcpClientOf } from "./mcp-support.ts";
 import { type Agent, clientOf, issueToken, messageOf, startAgent } from "./support.ts";
 
 const port = await freePort();
@@ -14,7 +15,7 @@ let agent: Agent;
 let token: string;
 
 async function publish(role: string, headers?: Record<string, string>) {
-  await space.json("agent", "publish", role, "--role", role, "--caller", "shop");
+  await space.json("agent", "publish", role, "--role", role, "--caller", "shop", "--mcp");
   return clientOf(`${origin}/a2a/${role}`, token, headers);
 }
 
@@ -124,6 +125,8 @@ test("with messageParts: intact, parts pass unchanged to a member and back", asy
 
   const result = await (await space.session.request({ role: "intact" }, "hello")).result();
   expect(result).toMatchObject({ text: "# Order", parts: COTAL_PARTS });
+  const overMcp = await (await mcpClientOf(`${origin}/a2a/intact`, token)).ask({ text: "hello" });
+  expect([overMcp.data, overMcp.dataParts]).toEqual([undefined, [{ order: 17 }, [1, 2]]]);
 
   const calls = server.calls.length;
   const decision = { data: { response: { confirmed: true } }, metadata: { adk_type: "function_response" } };

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { runningStack } from "../../shared/local/stack-record.ts";
+import { signedIn } from "../../shared/local/signed-in.ts";
 import { matching, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { type CallOptions, askBody, mcpClientOf, postMcp } from "./mcp-support.ts";
@@ -375,6 +376,24 @@ test("cotal mcp config prints a publication's settings without a token, and cota
   const withSecret = await configure("https://me:hunter2@a.example/a2a/x");
   expect(withSecret.err).toContain("must have no user");
   expect(withSecret.out + withSecret.err).not.toContain("hunter2");
+});
+
+test("a download that its client stops does not count as a failed call", async () => {
+  const port = runningStack(space.state).children.find(({ name }) => name === "a2a").health;
+  const metric = async (name: string) =>
+    (await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).split("\n").find((line) => line.startsWith(name));
+  const failures = () => metric('cotal_a2a_calls_total{space="main",result="failed"}');
+  await space.json("actor", "grant", "exporter", "--role", "export");
+  const credentials = signedIn({ actor: "exporter", state: space.state });
+  const exporter = await space.sessions.own({ credentials, role: "export" });
+  exporter.onRequest(() => ({ files: [{ name: "large.bin", content: randomBytes(20_000_000) }] }));
+  const { ask } = await mcpClientOf(await publish("export", "--role", "export", "--caller", "shop", "--mcp"), shop);
+  const [{ uri }] = (await ask({ text: "all" })).attached;
+
+  const before = await failures();
+  await (await fetch(uri, { headers: { authorization: `Bearer ${shop}` } })).body.cancel();
+  await expect.poll(() => metric("cotal_a2a_open_calls"), POLL).toMatch(/ 0$/);
+  expect(await failures()).toBe(before);
 });
 
 test("the metrics count MCP calls", async () => {

@@ -164,3 +164,22 @@ test("a team file admits people too, but never without a rule", async () => {
   await expect(ask({})).rejects.toMatchObject({ status: 403 });
   expect(await ask({ email_verified: true })).toBe("dee@example.com: hi;");
 });
+
+test("publishing and doctor name a provider whose keys cannot be fetched, and its people are told to try again", async () => {
+  const options = [
+    "--role",
+    "desk",
+    "--chat",
+    "--issuer",
+    `${provider.issuer}/`,
+    "--audience",
+    "a",
+    "--allow",
+    "sub=ann",
+  ];
+  const problem = "nobody can sign in to typo: cannot fetch the keys";
+  expect((await space.run("agent", "publish", "typo", ...options)).err).toContain(problem);
+  expect((await space.run("doctor")).out.match(/nobody can sign in to \w+/g)).toEqual(["nobody can sign in to typo"]);
+  const headers = { authorization: `Bearer ${await tokenOf({ sub: "ann" })}` };
+  expect((await fetch(url.replace(/desk$/, "typo/v1/models"), { headers })).status).toBe(503);
+});

@@ -24,3 +24,15 @@ test.each([
   const port = await listen(relayA2a(() => connect(upstream, "127.0.0.1")));
   expect((await fetch(`http://127.0.0.1:${port}/a2a/support`, { method: "POST", body: "{}" })).status).toBe(status);
 });
+
+test("an open call with a chunked body holds only its own size, so that later calls can still move", async () => {
+  const repeats: unknown[] = [];
+  const upstream = await listen((request) => repeats.push(request.headers["x-cotal-repeats"]));
+  const port = await listen(relayA2a(() => connect(upstream, "127.0.0.1")));
+  for (let count = 1; count <= 60; count += 1) {
+    const call = { method: "POST", body: ReadableStream.from([Buffer.from("{}")]), duplex: "half" };
+    fetch(`http://127.0.0.1:${port}/a2a/support`, call).catch(() => undefined);
+    await expect.poll(() => repeats.length, { interval: 1, timeout: 30_000 }).toBe(count);
+  }
+  expect(repeats).toEqual(Array(60).fill("true"));
+});

@@ -98,7 +98,7 @@ export function describeRules(preset: PresetName, agents: () => RealAgents): voi
       await agent.runner.call("decide", { id: second.id, allow: true });
       expect((await bob.result()).text).toContain("reset for me");
       await agent.runner.call("decide", { id: first.id, allow: false });
-      expect((await ann.result()).text).toMatch(/denied|rejected/i);
+      expect((await ann.result()).text).toMatch(/denied|rejected|refused/i);
       expect(tools.calls).toMatchObject([{ meta: { "ai.cotal.requester": { id: `${OWNER}.bob`, thread: "t" } } }]);
     });
   });

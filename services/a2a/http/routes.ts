@@ -3,14 +3,14 @@
  *
  * Invariant: a body is parsed only after the space has accepted its caller's secret.
  */
+import { once } from "node:events";
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
-import { pipeline } from "node:stream/promises";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import { MAX_BODY_BYTES, MCP_PATH, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
 import type { Hold } from "../../../shared/core/async/byte-budget.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import { ErrorCode, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
@@ -276,10 +276,13 @@ async function sendFile(
   response.writeHead(200, { "content-type": "application/octet-stream", "x-content-type-options": "nosniff" });
   if (first.done !== true) response.write(first.value);
   try {
-    await pipeline({ [Symbol.asyncIterator]: () => chunks }, response);
+    for await (const chunk of { [Symbol.asyncIterator]: () => chunks })
+      if (!response.write(chunk)) await once(response, "drain", { signal });
+    response.end();
   } catch (thrown) {
-    // A client may stop its download, which also aborts the signal.
-    if (thrown !== signal.reason && systemCode(thrown) !== "ERR_STREAM_PREMATURE_CLOSE") throw thrown;
+    // A client may stop its download.
+    if (!signal.aborted) throw thrown;
+    response.destroy();
   }
   return "served";
 }

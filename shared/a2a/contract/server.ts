@@ -43,6 +43,8 @@ export const ServerStatus = z.object({
   baseUrl: z.string(),
   /** Whether the named publication is served over MCP. */
   servesMcp: unlisted(z.boolean()),
+  /** Why the server cannot check the tokens of the named publication's identity provider. */
+  providerProblem: unlisted(z.string()),
 });
 export type ServerStatus = z.infer<typeof ServerStatus>;
 

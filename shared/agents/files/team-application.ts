@@ -4,7 +4,7 @@
  */
 import { dirname, isAbsolute, join } from "node:path";
 import { z } from "zod";
-import { providerOf } from "../../identity/contract/provider.ts";
+import { providerOf } from "../../identity/provider-settings.ts";
 import { durationMs } from "../../core/contract/duration.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ID_TOKEN, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";

@@ -1,5 +1,5 @@
 /** Plans a team's A2A publications. Each is labelled with its team. */
-import { providerOf } from "../../../../shared/identity/contract/provider.ts";
+import { providerOf } from "../../../../shared/identity/provider-settings.ts";
 import { defaultAgentName } from "../../../../shared/agents/files/persona.ts";
 import type { TeamPublication } from "../../../../shared/agents/files/team-application.ts";
 import type { Team } from "../../../../shared/agents/files/team-file.ts";
