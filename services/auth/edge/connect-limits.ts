@@ -9,6 +9,7 @@
  * 2. Memory is bounded. IPv6 addresses are grouped by /64, because one machine can own a whole /64.
  * 3. An attempt rejected by one limit is not charged to any other.
  */
+import { isPersonActor } from "../../../shared/identity/contract/person-actor.ts";
 import { isIPv6 } from "node:net";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
@@ -41,6 +42,9 @@ export type ConnectLimits = {
   readonly limited: (who: Principal) => ExceededLimit | undefined;
 };
 
+/** The people whom a publication admits must not use up the allowance of its owner's agents. */
+const ownerKey = (who: Principal): string => (isPersonActor(who.actor) ? dotForm(who) : who.owner);
+
 export function createConnectLimits(sizes: LimitSizes, now: () => number): ConnectLimits {
   const actors = createBuckets(sizes.actor, sizes.keys, now);
   const owners = createBuckets(sizes.owner, sizes.keys, now);
@@ -49,7 +53,7 @@ export function createConnectLimits(sizes: LimitSizes, now: () => number): Conne
   function limited(who: Principal): ExceededLimit | undefined {
     const actor = actors.wait(dotForm(who));
     if (actor > 0) return { limit: "actor", retryAfterSeconds: actor };
-    const owner = owners.wait(who.owner);
+    const owner = owners.wait(ownerKey(who));
     return owner > 0 ? { limit: "owner", retryAfterSeconds: owner } : undefined;
   }
 
@@ -59,7 +63,7 @@ export function createConnectLimits(sizes: LimitSizes, now: () => number): Conne
       const exceeded = limited(who);
       if (exceeded !== undefined) return exceeded;
       actors.take(dotForm(who));
-      owners.take(who.owner);
+      owners.take(ownerKey(who));
       return undefined;
     },
     chargeHost: (host) => {
