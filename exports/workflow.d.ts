@@ -357,6 +357,8 @@ declare namespace Cotal {
 declare const cotal: {
   /** The value given when the run started, or null. */
   readonly input: Cotal.Data;
+  /** Whom the run is for, as `owner.actor`, with that caller's thread and an admitted person's name. */
+  readonly requester: { readonly id: string; readonly name?: string; readonly thread?: string };
   /** Sets the run's result. */
   output(value: unknown): void;
   /** Calls a command of an endpoint and returns its reply. */

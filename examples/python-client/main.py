@@ -12,7 +12,7 @@ from pathlib import Path
 from agent_requests import Answer, answer_requests, send_request
 from client import Client, CotalError, Login, Message, text_of
 from files import download, files_in, upload
-from service import Command, Service
+from service import Command, Service, requester
 from session import open_session
 from unattended_service import UnattendedService
 from user_service import UserService
@@ -68,7 +68,14 @@ async def upper(text: object) -> str:
     return text.upper()
 
 
-UPPER = Command("upper", {"type": "string"}, {"type": "string"}, upper)
+async def whoami(_args: object) -> str:
+    return (await requester()).id
+
+
+SERVED = [
+    Command("upper", {"type": "string"}, {"type": "string"}, upper),
+    Command("whoami", {"type": "null"}, {"type": "string"}, whoami, "read"),
+]
 
 
 async def run(client: Client, words: list[str]) -> None:
@@ -90,9 +97,9 @@ async def run(client: Client, words: list[str]) -> None:
         case ["submit", endpoint, command, args]:
             show(result=await client.submit(endpoint, command, json.loads(args), lambda data: show(progress=data)))
         case ["serve", endpoint]:
-            await Service(client, endpoint, [UPPER]).run(lambda: show(ready=endpoint))
+            await Service(client, endpoint, SERVED).run(lambda: show(ready=endpoint))
         case ["service", endpoint]:
-            service = UserService(client, endpoint, [UPPER])
+            service = UserService(client, endpoint, SERVED)
             await service.await_approval(lambda approval: show(approval=approval))
             await service.run(lambda: show(ready=endpoint))
         case ["session", endpoint, command, args, *texts]:
@@ -121,7 +128,7 @@ async def main() -> None:
     login = Login(options.server, options.space, options.actor, options.exchange, options.token_file)
     match options.command:
         case ["unattended", endpoint, state_file]:
-            service = UnattendedService(login, endpoint, [UPPER], Path(state_file))
+            service = UnattendedService(login, endpoint, SERVED, Path(state_file))
             return await service.serve(lambda approval: show(approval=approval), lambda: show(ready=endpoint))
     client = await Client.connect(login)
     try:

@@ -5,6 +5,7 @@ import hashlib
 import logging
 import time
 from collections.abc import Awaitable, Callable, Collection
+from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal
@@ -29,6 +30,23 @@ class Command:
     output_schema: Object
     handle: Callable[[Any], Awaitable[Any]]
     effect: Literal["read", "write"] = "write"
+
+
+@dataclass(frozen=True)
+class Requester:
+    """`id` has the form `owner.actor`. Only a person whom a publication has admitted has a `name`."""
+
+    id: str
+    name: str | None = None
+    thread: str | None = None
+
+
+_find_requester: ContextVar[Callable[[], Awaitable[Requester]]] = ContextVar("find_requester")
+
+
+async def requester() -> Requester:
+    """In a handler: whom the call is for. Await it before you change anything, because it can refuse the call."""
+    return await _find_requester.get()()
 
 
 class Service:
@@ -87,6 +105,25 @@ class Service:
     async def _allowed_commands(self, _caller: list[str]) -> Collection[str]:
         """The broker has checked the caller's capability, and disconnects a caller that loses it."""
         return self.commands
+
+    async def _requester(self, caller: list[str], request: Object) -> Requester:
+        """A caller can write anything in `madeFor`, so only the delivery service's answer counts."""
+        owner, actor, uid = caller
+        if "madeFor" not in request:
+            return Requester(f"{owner}.{actor}")
+        claim = {"caller": {"owner": owner, "actor": actor, "uid": uid}, "madeFor": request["madeFor"]}
+        try:
+            # The caller is still waiting after this time, and so learns that nothing ran.
+            answer = await asyncio.wait_for(self.host.call("delivery", "requester", claim), 4)
+        except (CotalError, TimeoutError, nats.errors.Error) as error:
+            if isinstance(error, CotalError) and error.code == "bad-request":
+                raise CotalError("bad-request", "madeFor is malformed") from None
+            logging.exception("cannot check a requester")
+            raise CotalError("unavailable", "cannot find out whom the call is for") from None
+        if "requester" not in answer:
+            raise CotalError("failed-precondition", "the work that this is made for has ended, or is not yours")
+        found = answer["requester"]
+        return Requester(found["id"], found.get("name"), found.get("thread"))
 
     async def run(self, on_ready: Callable[[], None]) -> None:
         """Registers a new instance, and serves it until this is cancelled or a renewal fails."""
@@ -175,6 +212,7 @@ class Service:
             return failure("permission-denied", f"you may not call {self.endpoint} {command}")
         if any(op.get(name) != self.declared[command][name] for name in ("inputDigest", "outputDigest")):
             return failure("contract-mismatch", "the digests do not match the contract")
+        _find_requester.set(partial(self._requester, caller, request))
         try:
             return {"ok": True, "data": await self.commands[command].handle(request.get("args"))}
         except CotalError as error:

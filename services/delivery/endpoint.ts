@@ -48,6 +48,7 @@ const LANES = [
   ["reads", READS],
   ["pages", commandSet("durable-page")],
   ["requests", commandSet("request")],
+  ["requesters", commandSet("requester")],
   ["conversations", commandSet("conversation")],
   // The operator must get through while callers fill the lane of requests.
   ["request-admin", REQUEST_ADMIN],

@@ -19,6 +19,7 @@ import { openAcl } from "./mediator/read-list.ts";
 import type { RequestTelemetry } from "./requests/context.ts";
 import { type RequestSettings, trackRequests } from "./requests/tracker.ts";
 import { waitForMigrations } from "../../shared/daemon/migrations/space-version.ts";
+import { RequesterArgs } from "../../shared/requests/contract/requester.ts";
 
 export async function openUnauthenticatedSpace(
   scope: SpaceScope,
@@ -47,6 +48,7 @@ export async function openUnauthenticatedSpace(
     ...Object.fromEntries(commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     request: (args, { caller }) => requests.handle(RequestArgs.parse(args), caller),
     conversation: (args, { caller }) => requests.handleConversation(ConversationArgs.parse(args), caller),
+    requester: (args) => requests.handleRequester(RequesterArgs.parse(args)),
     "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
     ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),

@@ -16,6 +16,7 @@ import { UploadArgs } from "../../shared/agents/contract/uploads.ts";
 import { AgentEraseAnswer } from "../../shared/spaces/contract/erasure.ts";
 import { EraseSelection } from "./runner/erase/selection.ts";
 import { AgentRegrantArgs } from "../../shared/identity/contract/managed-identities.ts";
+import { MadeFor, Requester } from "../../shared/endpoints/contract/wire/made-for.ts";
 
 export const WAIT_MS = 5000;
 
@@ -59,6 +60,8 @@ const TURN = [
       once: true,
     }).partial().shape,
     from: text,
+    requester: Requester.optional(),
+    madeFor: MadeFor.optional(),
     traceparent: text.optional(),
     waitMs: z.number().max(WAIT_MS),
   }),

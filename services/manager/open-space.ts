@@ -45,6 +45,7 @@ import type { Telemetry } from "./telemetry.ts";
 import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/command.ts";
 import { spaceVariables } from "./variables.ts";
 import { type SpaceApplication, openHost } from "./extension.ts";
+import { confirmingTurnRequesters } from "./routing/turn-requester.ts";
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
@@ -98,6 +99,7 @@ export async function openSpace(
     endpoint: EndpointName.Manager,
     handlers: forwards ? handlers : withoutForwarding({ ...handlers, ps: ownReads.ps }),
     instanceHandlers: ownReads,
+    confirmRequester: confirmingTurnRequesters(callOn(transport)),
     // Each lane has its own concurrency limit, so clients cannot block requests from other managers.
     lane: (command) => (command === "peer" || command === "relay" ? command : "clients"),
     maxRequestBytes: () => MAX_REQUEST_BYTES,

@@ -17,6 +17,8 @@ import type { Caller } from "../../shared/core/contract/principals.ts";
 import type { CommandName } from "../../shared/endpoints/contract/schema/declare.ts";
 import type { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import type { Stalls } from "./driver/stalls.ts";
+import type { Requester } from "../../shared/requests/contract/requester.ts";
+import type { RequestRef } from "../../shared/requests/contract/requests.ts";
 
 export type HostSettings = {
   /** Maximum runs that this host has in memory at once. Further runs are queued. */
@@ -59,6 +61,7 @@ export type HostContext = {
   readonly withinQuota: RunQuota;
   readonly hasOtherRuns: HasOtherRuns;
   readonly callProvisioner: (command: CommandName<typeof RETENTION_CLUSTER>, args: object) => Promise<unknown>;
+  readonly requesterOfParent: (parent: RequestRef) => Promise<Requester>;
   readonly verified: VerifiedContracts;
   readonly checkpoints: Checkpoints;
   /** Validates and compiles a program, using a cache. */

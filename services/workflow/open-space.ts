@@ -37,6 +37,7 @@ import { followRunActors } from "./store/run-actors.ts";
 import { createRunQuota } from "./store/run-quota.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
+import { askForRequester, confirmingRequesters } from "../../shared/requests/client/requester.ts";
 
 const endpoint = EndpointName.Workflow;
 const CHECK_INTERVAL_MS = pollInterval(10_000);
@@ -74,7 +75,13 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
 
   // `run-show` can wait for a result, so it has its own concurrency limit and cannot block a cancel.
   const lane = (command: string): string => (command === "run-show" ? "wait" : "");
-  const served = await serveAndRegister(scope, instance, { endpoint, handlers: workflowHandlers(host), lane });
+  const confirmRequester = confirmingRequesters(daemonCalls(instance.front, scope.space, instance.me));
+  const served = await serveAndRegister(scope, instance, {
+    endpoint,
+    handlers: workflowHandlers(host),
+    lane,
+    confirmRequester,
+  });
   scope.onStop(served.stop);
   return { summary: summarise(instance), host };
 }
@@ -113,6 +120,7 @@ async function createHost(
     hasOtherRuns: followRunActors(store, table),
     callProvisioner: (command, args) =>
       call(EndpointName.Provisioner, command, args, { deadlineMs: PRUNE_DEADLINE_MS }),
+    requesterOfParent: (parent) => askForRequester(call, { parent }),
     watcher: createWatcher(nc, now),
     telemetry,
     identities: runIdentities(call),

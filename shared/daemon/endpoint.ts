@@ -32,7 +32,14 @@ export type DaemonEndpoint = {
   readonly disconnect?: Disconnect | undefined;
 } & Pick<
   ServeOptions,
-  "handlers" | "instanceHandlers" | "connectionFor" | "lane" | "maxRequestBytes" | "checkTarget" | "guard"
+  | "handlers"
+  | "instanceHandlers"
+  | "connectionFor"
+  | "lane"
+  | "maxRequestBytes"
+  | "checkTarget"
+  | "guard"
+  | "confirmRequester"
 >;
 
 /** Serves with the service's request limits and metrics. The caller registers the instance. */

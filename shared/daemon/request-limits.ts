@@ -16,6 +16,7 @@ const SMALL_COMMANDS: ReadonlySet<string> = new Set([
   "space",
   "caller-view",
   "target-check",
+  "requester",
   "anchors",
   "handle-list",
   "session-offer",

@@ -106,6 +106,7 @@ export type {
   SentRequest,
   ServeOptions,
 } from "../requests/client/types.ts";
+export type { MadeFor } from "../endpoints/contract/wire/made-for.ts";
 export type { Requester } from "../requests/contract/requester.ts";
 export type { ReceivedMessage, RequestWork } from "../requests/client/work.ts";
 export type { TextChange } from "../requests/client/drafts.ts";

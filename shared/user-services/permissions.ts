@@ -39,10 +39,15 @@ export function serviceRows(scope: ServiceScope): Row[] {
   ];
 }
 
-/** What an unattended service needs in order to call the provisioner, other than the commands themselves. */
+/** What an unattended service needs in order to call the space's daemons, other than the commands themselves. */
 export function unattendedRows(scope: ServiceScope): Row[] {
-  const describe = endpointSubjects(scope.space).oneGrant(EndpointName.Provisioner, DESCRIBE, scope.holder);
-  return [...callerRows(scope), pub(front, describe, "§13.9 find the digests of the provisioner's commands")];
+  const describe = (endpoint: EndpointName): Row =>
+    pub(
+      front,
+      endpointSubjects(scope.space).oneGrant(endpoint, DESCRIBE, scope.holder),
+      "§13.9 find commands' digests",
+    );
+  return [...callerRows(scope), describe(EndpointName.Provisioner), describe(EndpointName.Delivery)];
 }
 
 /** Leaves room in a JWT for its encoding and other permissions. Enough for about 80 commands. */

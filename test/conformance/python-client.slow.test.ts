@@ -231,6 +231,25 @@ describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () 
     expect(await server.interrupt()).toEqual(success({ ready: IN_PYTHON }));
   });
 
+  test("tells a handler whom a call is for, and refuses a reference to ended work", async () => {
+    const server = startPython("serve", IN_PYTHON);
+    await server.untilLines(1);
+    await space.json("actor", "grant", "desk", "--capability", IN_PYTHON);
+    const desk = await space.sessions.own(loginOf("desk"));
+    let madeFor;
+    desk.onRequest(async (request) => {
+      ({ madeFor } = request);
+      return String((await request.call(IN_PYTHON, "whoami", undefined)).data);
+    });
+    expect(await (await alice.request({ agent: desk.me.id }, "who?")).result()).toMatchObject({ text: alice.me.id });
+
+    const whoami = (options = {}) => desk.endpoints.call(IN_PYTHON, "whoami", undefined, options);
+    expect(await whoami()).toMatchObject({ data: desk.me.id });
+    await expect(whoami({ madeFor })).rejects.toMatchObject({ code: "failed-precondition", outcome: "not-executed" });
+    await expect(whoami({ madeFor: { id: alice.me.id } })).rejects.toMatchObject({ code: "bad-request" });
+    expect(await server.interrupt()).toEqual(success({ ready: IN_PYTHON }));
+  });
+
   test("serves a user-owned service, and refuses a removed caller whose connection is still open", async () => {
     const endpoint = "com.example.owned";
     await space.json("endpoint", "assign", endpoint, "--owner", "me");

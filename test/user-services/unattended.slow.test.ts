@@ -71,6 +71,9 @@ function inPython({ endpoint, stateFile }, url, tokenFile) {
 }
 
 const upper = { name: "upper", class: "ephemeral", effect: "read", input: z.string(), output: z.string() };
+const whoami = { ...upper, name: "whoami", input: z.void() };
+const toUpper = async (text) => text.toUpperCase();
+const findRequester = async (_, { requester }) => (await requester()).id;
 
 function hostWith(credentials, { endpoint, stateFile }, commands = [upper], more = {}) {
   const approval = Promise.withResolvers();
@@ -79,7 +82,7 @@ function hostWith(credentials, { endpoint, stateFile }, commands = [upper], more
     {
       endpoint,
       clusters: [defineCluster({ urn: `${endpoint}.v1`, revision: commands.length, commands })],
-      handlers: Object.fromEntries(commands.map(({ name }) => [name, async (text) => text.toUpperCase()])),
+      handlers: Object.fromEntries(commands.map(({ name }) => [name, name === "whoami" ? findRequester : toUpper])),
       service: { stateFile, onProposal: (proposal) => approval.resolve(proposal.approval), ...more },
       onTrouble: () => undefined,
     },
@@ -101,7 +104,7 @@ function hostWith(credentials, { endpoint, stateFile }, commands = [upper], more
 
 function withSdk(service, url, tokenFile) {
   const idToken = async () => (existsSync(tokenFile) ? readFileSync(tokenFile, "utf8") : "");
-  return hostWith({ ...user(), exchange: { url }, idToken }, service);
+  return hostWith({ ...user(), exchange: { url }, idToken }, service, [upper, whoami]);
 }
 
 const PROGRAMS = [
@@ -141,7 +144,11 @@ test.each(PROGRAMS)(
     const caller = await space.sessions.own({ credentials: user() });
     for (const target = renewals() + 4; renewals() < target; await sleep(100))
       expect(await caller.endpoints.call(endpoint, "upper", "a call")).toMatchObject({ data: "A CALL" });
-    await caller.close();
+    caller.onRequest(async (request) => String((await request.call(endpoint, "whoami", undefined)).data));
+    await json("whoami", "--as", "asker");
+    const asker = await space.sessions.own({ credentials: signedIn({ actor: "asker", state: space.state }) });
+    expect(await (await asker.request({ agent: caller.me.id }, "who?")).result()).toMatchObject({ text: asker.me.id });
+    await Promise.all([caller.close(), asker.close()]);
     expect(await call(endpoint)).toMatchObject({ code: 0, out: '"A CALL"\n' });
 
     const replies = [

@@ -14,10 +14,15 @@ import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { canonicalDigest, digestHex, nonJsonProblem } from "../../../shared/core/contract/canonical.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/requests/contract/a2a-tasks.ts";
+import {
+  A2A_TASK_LIMITS,
+  type A2aTask,
+  type TaskMessage,
+  a2aThread,
+} from "../../../shared/requests/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { CallContext } from "./context.ts";
-import { parentOf } from "./parent.ts";
+import { childRefusal, parentOf } from "./parent.ts";
 import type { Checkpoint, Snapshot } from "./progress.ts";
 import { statusMessageOf } from "./render.ts";
 import { sendRequest } from "./requests.ts";
@@ -118,10 +123,22 @@ async function startWork(context: CallContext, { message, entry: { key } }: Inco
     return { work: { requestId: sent.id }, sent };
   }
   const { session, trace } = context;
+  const thread = a2aThread(context.publication.name, message.contextId);
+  const madeFor = { kind: "thread", thread } as const;
   const runs = runsOf({
-    call: (endpoint, command, args, options) => session.call(endpoint, command, args, { ...options, ...trace }),
+    call: (endpoint, command, args, options) =>
+      session.call(endpoint, command, args, { ...options, ...trace, madeFor }),
   });
-  const { runId } = await runs.start({ ...to.start, input: inputOf(message), key: `a2a/${key}` });
+  const parent = parentOf(message);
+  const start = {
+    ...to.start,
+    input: inputOf(message),
+    key: `a2a/${key}`,
+    ...(parent && { parent: { sender: parent.from.id, messageId: parent.id } }),
+  };
+  const { runId } = await runs.start(start).catch((thrown: unknown) => {
+    throw parent === undefined ? thrown : childRefusal(thrown);
+  });
   return { work: { runId, checkpoints: to.checkpoints } };
 }
 

@@ -38,6 +38,9 @@ import { settle } from "./settle.ts";
 import { advance, assertThreadHasRoom } from "./threads.ts";
 import { addChild } from "./tree.ts";
 import { withSpan } from "./tracing.ts";
+import type { MadeFor } from "../../../shared/endpoints/contract/wire/made-for.ts";
+import { type Requester, unconfirmedWork } from "../../../shared/requests/contract/requester.ts";
+import { confirmRequester } from "./requester.ts";
 
 type NewRequest = Omit<SendRequestArgs, "parts"> & {
   readonly parts: Part[];
@@ -89,7 +92,7 @@ async function store(
   caller: Caller,
   isFirstAttempt: boolean,
 ): Promise<Changed> {
-  const { to, parent, thread } = args;
+  const { to, parent, madeFor, thread } = args;
   const [draft, limits] = await Promise.all([newRequest(context, args, caller), context.fairness.limitsOf(to)]);
   // If nothing else precedes the write, its conflict is the cheapest way to find a repeat.
   const isWrittenAtOnce = parent === undefined && limits === undefined;
@@ -101,8 +104,9 @@ async function store(
     if (thread !== undefined) await assertThreadHasRoom(context, draft);
     let request = draft;
     if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
+    else if (madeFor !== undefined) request = { ...draft, requester: await requesterFor(context, madeFor, caller) };
     const hasRecipient = "role" in to || draft.recipientUid !== undefined;
-    if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
+    if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...request, route: to };
     if (existing !== undefined) request = { ...request, replaces: await keepReplaced(context, existing.value) };
     request = withSpan(request);
     await linkRequestFiles(context, request, args.parts);
@@ -166,6 +170,12 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     tracestate,
     publication,
   };
+}
+
+async function requesterFor(context: RequestContext, madeFor: MadeFor, { principal, uid }: Caller): Promise<Requester> {
+  const requester = await confirmRequester(context, { caller: { ...principal, uid }, madeFor });
+  if (requester === undefined) throw unconfirmedWork();
+  return requester;
 }
 
 async function readParent(context: RequestContext, ref: RequestRef): Promise<RequestRow> {

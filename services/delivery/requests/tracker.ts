@@ -33,10 +33,13 @@ import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
 import { startErasure } from "./erase/command.ts";
 import { createTotals, keepCounting } from "./totals/totals.ts";
 import { createWaitingReason } from "./waiting-reason.ts";
+import type { RequesterAnswer, RequesterArgs } from "../../../shared/requests/contract/requester.ts";
+import { handleRequester } from "./requester.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
   readonly handleConversation: (args: ConversationArgs, caller: Caller) => Promise<ConversationPage>;
+  readonly handleRequester: (args: RequesterArgs) => Promise<RequesterAnswer>;
   readonly findWaiting: FindWaiting;
   readonly operatorHandlers: HandlerTable;
   readonly roleLimits: RoleLimitsStore;
@@ -112,6 +115,7 @@ export function trackRequests(
   return {
     handle: (args, caller) => handleRequest(withOwnLookups(context), args, caller),
     handleConversation: (args, caller) => handleConversation(context, args, caller),
+    handleRequester: (args) => handleRequester(withOwnLookups(context), args),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
     roleLimits,

@@ -53,7 +53,7 @@ export async function readChildren(context: RequestContext, parent: RequestRow):
 }
 
 /** Returns the request, and those that earlier actors of its sender's name have sent with the same idempotency key. */
-async function readWithReplaced(
+export async function readWithReplaced(
   context: RequestContext,
   sender: Principal | undefined,
   id: string | undefined,

@@ -86,14 +86,15 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
     await agent.until(hasChanged, waitMs);
     return;
   }
-  const { turnId: id, from, prompt, schema, jsonSchema, attempts, once, traceparent } = args;
+  const { turnId: id, from, prompt, schema, jsonSchema, attempts, once, traceparent, requester, madeFor } = args;
+  const { run } = agent.record.goal.args;
   const files = args.files?.map((file) => ({ ...file, source: uploadedPath(agent, from, file) }));
   const waiting = new AbortController();
   const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
   try {
     return await runner.call(
       "turn",
-      { id, from, files, prompt, schema, jsonSchema, attempts, once, traceparent, run: agent.record.goal.args.run },
+      { id, from, files, prompt, schema, jsonSchema, attempts, once, traceparent, requester, madeFor, run },
       waiting.signal,
     );
   } catch (thrown) {

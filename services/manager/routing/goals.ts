@@ -222,6 +222,8 @@ export async function turn(
   const { caller, from, signal, traceparent } = action;
   const deadline = action.acceptedAt + timeoutMs;
   const turnId = digestHex(canonicalDigest([caller.uid, action.goalId, action.seq]));
+  const requester = await action.requester();
+  const madeFor = { kind: "turn", submitter: { ...caller.principal, uid: caller.uid }, id: action.requestId } as const;
   // Once the agent is found, pin its UID, so that a retry cannot reach a successor with the same name.
   let pinned = ref;
   const find = async (): Promise<Found> => {
@@ -232,7 +234,7 @@ export async function turn(
   const send = async ({ agentId, info }: Found, prompt: string): Promise<TurnOutcome | undefined> => {
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
-    const forwarded = { ...request, prompt, agentId, turnId, from, traceparent, waitMs };
+    const forwarded = { ...request, prompt, agentId, turnId, from, requester, madeFor, traceparent, waitMs };
     return (await context.fleet.call(info.manager, "turn", forwarded)) ?? undefined;
   };
   const attempt = async (): Promise<TurnOutcome | undefined> => {

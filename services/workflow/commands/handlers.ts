@@ -34,9 +34,14 @@ function runHandlers(host: HostContext): HandlerTable {
   const shownTo = (caller: Caller, run: RunSummary): RunSummary =>
     isOperator(host, caller) ? { ...run, task: undefined } : run;
   return handlersOf(WORKFLOW_CLUSTER, {
-    "run-start": (args, { caller, traceparent }) =>
-      startRun(host, { ...expandSource(args), traceparent, starter: { ...caller.principal, uid: caller.uid } }),
-    "run-fork": (args, { caller }) => changing(forkRun, host, caller, expandSource(args)),
+    "run-start": async (args, call) => {
+      const { caller, traceparent } = call;
+      const requester = await (args.parent ? host.requesterOfParent(args.parent) : call.requester());
+      const starter = { ...caller.principal, uid: caller.uid };
+      return startRun(host, { ...expandSource(args), traceparent, starter, requester });
+    },
+    "run-fork": async (args, { caller, requester }) =>
+      changing(forkRun, host, caller, expandSource(args), await requester()),
     "run-list": async (args, { caller }) => {
       const page = await listRuns(host, caller, args);
       return { ...page, runs: page.runs.map((run) => shownTo(caller, run)) };

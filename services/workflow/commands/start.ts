@@ -42,11 +42,14 @@ import { assertSafeFork } from "./fork-check.ts";
 import { failedTaskOf, handOverTask } from "./task-forks.ts";
 import { assertStartable } from "../../../shared/workflows/language/program.ts";
 import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
+import type { Requester } from "../../../shared/requests/contract/requester.ts";
 
 export const DEFAULT_NAME = "workflow";
 
 export type NewRun = StartRequest & {
   readonly starter: LifecycleRef;
+  /** Default: the starter. */
+  readonly requester?: Requester;
   readonly schedule?: string;
   readonly traceparent?: string | undefined;
   readonly fork?: {
@@ -70,6 +73,8 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   const programHash = program.hash;
   checkInput(input);
   const startedBy = dotForm(starter);
+  const { requester = { id: startedBy } } = request;
+  const isForOther = requester.id !== startedBy;
   const startId = key && derivedId([startedBy, schedule ?? null, key]);
   let runId = encodeToken(randomBytes(RUN_ID_LENGTH), RUN_ID_LENGTH);
   if (startId !== undefined) {
@@ -81,6 +86,8 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
       // Stored fingerprints omit the default language.
       ...(language === LANGUAGE_VERSION ? [] : [language]),
       ...(budget === undefined ? [] : [budget]),
+      // An agent that uses one key for two people must not give one of them the other's run.
+      ...(isForOther ? [requester.id] : []),
     ];
     runId = await bindKey(host, startId, { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) });
     const existing = await host.table.read(runId);
@@ -106,6 +113,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     ...fixed,
     budget: budget && { id: runId, amounts: budget },
     starterUid: starter.uid,
+    requester: isForOther || requester.thread !== undefined ? requester : undefined,
     fencingToken: 0,
     host: host.id,
   };
@@ -157,16 +165,21 @@ async function bindKey({ store }: HostContext, startId: string, row: StartRow): 
   if (bound.fingerprint === fingerprint) return bound.runId;
   throw notExecuted(
     ErrorCode.Conflict,
-    `the key belongs to run ${bound.runId}, which has a different program, input or budget`,
+    `the key belongs to run ${bound.runId}, which has a different program, input, budget or requester`,
     "use a new key",
   );
 }
 
 /**
- * The fork is admitted for its own caller, not for the parent's starter, unless it takes over a failed A2A task. It has
+ * The fork has its own starter and requester, and not the parent's, unless it takes over a failed A2A task. It has
  * spent none of its budget.
  */
-export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs): Promise<Started> {
+export async function forkRun(
+  host: HostContext,
+  caller: Caller,
+  args: ForkArgs,
+  requester: Requester,
+): Promise<Started> {
   const row = await requireRun(host, caller, args.runId);
   const parent = await readRunState(host.store, row);
   const { source = parent.source, key } = args;
@@ -193,6 +206,7 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
     name: row.name,
     input: parent.input,
     starter: task?.caller ?? { ...caller.principal, uid: caller.uid },
+    requester: task?.requester ?? requester,
     fork: {
       from: { run: row.runId, step },
       a2aTask: task?.a2aTask,

@@ -9,11 +9,12 @@
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
-import { ForkRow, type RunRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { ForkRow, type RunRow, chainOf, workflowKey, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { latestRun } from "../store/chains.ts";
+import type { Requester } from "../../../shared/requests/contract/requester.ts";
 
-export type FailedTask = { readonly a2aTask: string; readonly caller: LifecycleRef };
+export type FailedTask = { readonly a2aTask: string; readonly caller: LifecycleRef; readonly requester: Requester };
 
 /** Returns undefined unless the run is an A2A task's, has failed, and its caller still exists. */
 export async function failedTaskOf(host: HostContext, { runId }: RunRow): Promise<FailedTask | undefined> {
@@ -21,7 +22,13 @@ export async function failedTaskOf(host: HostContext, { runId }: RunRow): Promis
   const principal = parseDotForm(first?.startedBy ?? "");
   if (first?.a2aTask === undefined || principal === undefined || !(await hasFailed(host, runId))) return undefined;
   const grant = await host.store.acl.read(ledgerKey.acl(principal, first.starterUid), AclRow);
-  return grant && { a2aTask: first.a2aTask, caller: { ...principal, uid: first.starterUid } };
+  return (
+    grant && {
+      a2aTask: first.a2aTask,
+      caller: { ...principal, uid: first.starterUid },
+      requester: requesterOfRun(first),
+    }
+  );
 }
 
 const hasFailed = async ({ table }: HostContext, runId: string): Promise<boolean> =>

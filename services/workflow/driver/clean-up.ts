@@ -11,7 +11,7 @@ import {
 } from "../../../shared/workflows/language/index.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
-import type { RunEnd, RunRow } from "../../../shared/workflows/rows/runs.ts";
+import { type RunEnd, type RunRow, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import { z } from "zod";
 import { STEPS } from "../../../shared/application/language.ts";
 import { leaveBudget } from "../budget/question.ts";
@@ -60,7 +60,7 @@ async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boo
   if (awaitsCleanUp(row, entries)) return true;
   // The last driver may have stopped between a step and the registration of its clean-up.
   const { source, input } = await readProgram(host.store, row);
-  const state = { runId: row.runId, pins: pinsOf(spec, row), input, journal: entries };
+  const state = { runId: row.runId, pins: pinsOf(spec, row), input, requester: requesterOfRun(row), journal: entries };
   const { reached } = await dryWalk(host.compile(source, row.name, spec.pins.languageVersion), state, false);
   const recorded = new Set(cleanUpsOf(entries).map(keyOf));
   return [...reached.keys()].some((key) => /\/defer:[^/]*$/.test(key) && !recorded.has(key));

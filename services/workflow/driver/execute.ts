@@ -15,7 +15,7 @@ import {
 } from "../../../shared/workflows/language/index.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import type { RunEnd, RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
+import { type RunEnd, type RunRow, type Wake, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { trackWork } from "./timed-work.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
@@ -78,6 +78,7 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
       runId: row.runId,
       pins: pinsOf(run.spec, row),
       input,
+      requester: requesterOfRun(row),
       parentCleansUp: row.parentCleansUp,
       journal: [...journal.stored.entries],
     },

@@ -221,7 +221,8 @@ async function send(run: EffectContext, request: Request, drivingAt: number): Pr
     if (contract.effect !== "read" && run.host.now() - drivingAt > STALL_MS && !(await isDriving(run)))
       return waiting({ at: run.host.now() + STALL_MS });
     const { requestId } = request;
-    const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
+    const madeFor = { kind: "run", runId: run.row.runId } as const;
+    const options = { deadlineMs: timeLeft(run, request), requestId, madeFor, ...stepTrace(run.row, requestId) };
     ({ effect } = contract);
     const reply = await withCurrentLogin(run, endpoint, (each) =>
       each.endpoints.call(endpoint, command, args, options),

@@ -14,7 +14,7 @@ import {
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { RunRow, Watch } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, type Watch, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { withdrawCheckpoint } from "../runs/withdraw-checkpoint.ts";
 import { APPLICATION } from "../application.ts";
@@ -56,6 +56,7 @@ export function approvalOf(
     details: {
       runId: row.runId,
       workflow: row.name,
+      requester: requesterOfRun(row),
       step,
       ...(row.subject && { subject: row.subject }),
       ...(choices && { choices }),

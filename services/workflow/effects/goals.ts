@@ -9,6 +9,8 @@ import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
 import { type EffectContext, type Progress, STOPPED, UNCONFIRMED, type Waiting, waiting } from "./effect.ts";
 import { failedStep, ignoreRejection } from "../runs/failures.ts";
+import { requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 
 /** How long a new goal is awaited by its notice, before the host watches the fact stream instead. */
 const NOTICE_MS = 250;
@@ -85,8 +87,10 @@ export async function startGoal(
 }
 
 async function submitGoal(run: EffectContext, step: GoalStep, command: string, args: unknown): Promise<Goal> {
-  const options = { id: step.requestId, ...stepTrace(run.row, step.requestId) };
   const { endpoint } = step;
+  const requester = endpoint === EndpointName.Manager ? requesterOfRun(run.row) : undefined;
+  const madeFor = { kind: "run", runId: run.row.runId, requester } as const;
+  const options = { id: step.requestId, madeFor, ...stepTrace(run.row, step.requestId) };
   return withCurrentLogin(run, endpoint, ({ goalsAt }) => goalsAt(endpoint).submit(endpoint, command, args, options));
 }
 

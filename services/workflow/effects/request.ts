@@ -115,6 +115,7 @@ async function send(run: EffectContext, { input, requestId: key }: Step, timeout
   const options = {
     ...(thread !== undefined && { thread }),
     ...(schema !== undefined && { schema }),
+    madeFor: { kind: "run", runId: run.row.runId } as const,
     ...stepTrace(run.row, key),
   };
   const limitedMs = Math.min(timeoutMs, REQUEST_LIMITS.maxTimeoutMs);

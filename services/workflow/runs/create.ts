@@ -69,14 +69,14 @@ export async function createRun(host: HostContext, row: RunRow, contents: Conten
   host.telemetry.started(runId);
 }
 
-/** Creates a child or a continuation, with the starter, ceiling, language and budget of the run `from`. */
+/** Creates a child or a continuation, with the starter, requester, ceiling, language and budget of the run `from`. */
 export async function createLinkedRun(
   { host, row: from, admission, spec }: LoadedRun,
   fields: Pick<RunRow, "runId" | "name"> & Partial<RunRow>,
   { program, posts }: Pick<Contents, "program" | "posts">,
 ): Promise<void> {
   const { runId, name } = fields;
-  const { startedBy, starterUid } = from;
+  const { startedBy, starterUid, requester } = from;
   const programHash = host.compile(program.source, name, spec.pins.languageVersion).hash;
   await checkAdmission(host.store, admission);
   const [createdAt, trace] = [host.now(), beginRunSpan(from.trace?.traceparent)];
@@ -87,6 +87,7 @@ export async function createLinkedRun(
     budget,
     startedBy,
     starterUid,
+    requester,
     createdAt,
     programHash,
     trace,

@@ -4,7 +4,7 @@ import { compile } from "../../../shared/application/language.ts";
 import type { Pins, Program, RunState } from "../../../shared/workflows/language/index.ts";
 import { type Json, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
-import { ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { ProgramRow, type RunRow, workflowKey, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import { readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";
 
@@ -41,5 +41,12 @@ export async function readRunState(
     store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
     readJournal(store, runId),
   ]);
-  return { ...program, runId, pins: pinsOf(spec.value, row), journal: entries, position: lastSeq };
+  return {
+    ...program,
+    runId,
+    requester: requesterOfRun(row),
+    pins: pinsOf(spec.value, row),
+    journal: entries,
+    position: lastSeq,
+  };
 }

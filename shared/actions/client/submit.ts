@@ -80,6 +80,7 @@ export function encodeSubmission(
     deadlineMs,
     auth: options.auth,
     correlation: traceOf(options),
+    madeFor: options.madeFor,
   };
   let bytes: Uint8Array;
   try {

@@ -3,21 +3,23 @@ import type { GoalEvent, GoalStatus } from "../contract/goal-shapes.ts";
 import type { CancelMode } from "../contract/goal.ts";
 import type { CallTarget } from "../../endpoints/client/call-target.ts";
 import type { TraceContext } from "../../endpoints/contract/wire/envelope.ts";
+import type { MadeForOption } from "../../endpoints/contract/wire/made-for.ts";
 
 /** Options of `submit`. */
-export type SubmitOptions = TraceContext & {
-  /**
-   * Up to 64 letters, digits, `_` or `-`. Submitting the same id and arguments again returns the same goal, and
-   * different arguments fail with `conflict`. Default: a random id.
-   */
-  readonly id?: string | undefined;
-  /** How long to wait for acceptance, in milliseconds. It does not limit the work. Default: 15,000. */
-  readonly deadlineMs?: number | undefined;
-  /** The actor that the command applies to, if it takes one. */
-  readonly target?: CallTarget | undefined;
-  /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
-  readonly auth?: string;
-};
+export type SubmitOptions = TraceContext &
+  MadeForOption & {
+    /**
+     * Up to 64 letters, digits, `_` or `-`. Submitting the same id and arguments again returns the same goal, and
+     * different arguments fail with `conflict`. Default: a random id.
+     */
+    readonly id?: string | undefined;
+    /** How long to wait for acceptance, in milliseconds. It does not limit the work. Default: 15,000. */
+    readonly deadlineMs?: number | undefined;
+    /** The actor that the command applies to, if it takes one. */
+    readonly target?: CallTarget | undefined;
+    /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
+    readonly auth?: string;
+  };
 
 /** Aborting `signal` stops the wait and throws its reason. The goal continues. */
 export type WaitOptions = { readonly signal?: AbortSignal | undefined };

@@ -34,6 +34,9 @@ import { type CheckpointClient, awaitCheckpoint } from "./checkpoint.ts";
 import type { Link } from "./link.ts";
 import { ENVELOPE_DEPTH, failed, succeeded } from "./outcome.ts";
 import type { Caller } from "../../core/contract/principals.ts";
+import { retry } from "../../core/async/retry.ts";
+import type { Requester } from "../../endpoints/contract/wire/made-for.ts";
+import { type ConfirmRequester, findRequester } from "../../endpoints/server/requester.ts";
 
 export type AttemptDeps = Executor & {
   readonly space: string;
@@ -41,6 +44,7 @@ export type AttemptDeps = Executor & {
   readonly checkpoints: CheckpointClient;
   readonly checkTarget?: ((target: BodyTarget, caller: Caller) => Promise<void>) | undefined;
   readonly guard?: Guard | undefined;
+  readonly confirmRequester?: ConfirmRequester | undefined;
   /** By default the caller gets the text of any exception. */
   readonly callerErrorOf?: CallerErrorOf | undefined;
   readonly signReceipt?: ((fact: AcceptanceFact, outcome: GoalOutcome) => string) | undefined;
@@ -64,6 +68,7 @@ export type Delivery = {
 const MAX_PENDING_EVENTS = 1024;
 /** Timers can fire slightly early. */
 const TIMER_MARGIN_MS = 5;
+const REQUESTER_RETRY_MS = 1000;
 
 export class Attempt {
   readonly delivery: Delivery;
@@ -175,9 +180,11 @@ export class Attempt {
 
   #context(attempt: number): ActionContext {
     const { work, fact } = this.delivery;
+    let requester: Promise<Requester> | undefined;
     const context: ActionContext = {
       caller: callerOf(work),
       from: fact.caller.id,
+      requester: () => (requester ??= this.#findRequester()),
       requestId: fact.id,
       goalId: fact.request.goalId ?? fact.id,
       seq: fact.sourceSeq,
@@ -193,6 +200,17 @@ export class Attempt {
       checkpoint: (name, options) => awaitCheckpoint(this.#deps.checkpoints, context, name, options),
     };
     return context;
+  }
+
+  /** An accepted goal must not fail because the delivery service is restarting. */
+  #findRequester(): Promise<Requester> {
+    const { work, fact } = this.delivery;
+    const call = { caller: callerOf(work), acceptedAt: fact.ts };
+    const { signal } = this.#abort;
+    const retryIf = (error: CotalError): boolean => error.code === ErrorCode.Unavailable;
+    return retry({ retryIf, delay: REQUESTER_RETRY_MS, signal }, () =>
+      findRequester(this.#deps.confirmRequester, fact.request["madeFor"], call),
+    );
   }
 
   #progress(data: unknown = null): Promise<void> {

@@ -14,6 +14,7 @@ import { AnswerJsonSchema } from "../../requests/contract/answer-schema.ts";
 import { AgentQuestion } from "./questions.ts";
 import { Usage } from "./usage.ts";
 import { TurnFiles } from "./uploads.ts";
+import { MadeFor, Requester } from "../../endpoints/contract/wire/made-for.ts";
 
 export const MAX_PERSONA_CHARACTERS = 65_536;
 /** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
@@ -270,6 +271,10 @@ const turnId = z.string().regex(/^[0-9a-f]{32}$/);
 export const ProgramTurn = z.object({
   id: turnId,
   from: z.string(),
+  /** Whom the turn is for. That of a workflow's turn is its run's. */
+  requester: unlisted(Requester),
+  /** Pass it as this option to the calls and requests that you make for the turn. */
+  madeFor: unlisted(MadeFor),
   run: id.optional(),
   prompt: z.string(),
   schema: z.record(z.string(), z.string()).optional(),

@@ -12,6 +12,7 @@ import type { Digests } from "./request.ts";
 import type { Answer, BuiltinCluster } from "../contract/builtin.ts";
 import type { CommandName } from "../contract/schema/declare.ts";
 import { RESERVED_DIGESTS } from "../contract/schema/reserved.ts";
+import type { MadeForOption } from "../contract/wire/made-for.ts";
 
 export type CallerOptions = TransportOptions & {
   /** Returns the schema digests to send with a command. Defaults to those of the built-in commands. */
@@ -26,7 +27,7 @@ export type Call = (
   endpoint: string,
   command: string,
   args: unknown,
-  options?: TraceContext & { readonly deadlineMs?: number },
+  options?: TraceContext & MadeForOption & { readonly deadlineMs?: number },
 ) => Promise<CallResult>;
 
 /** A caller bound to one connection and one identity. */
@@ -36,7 +37,7 @@ export function createCaller(options: CallerOptions): Call {
 
 /** Like `createCaller`, but shares an existing request transport. */
 export function callOn(transport: RequestTransport, digestsOf: CallerOptions["digests"] = builtinDigests): Call {
-  return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, ...trace } = {}) => {
+  return async (endpoint, command, args, { deadlineMs = DEFAULT_DEADLINE_MS, madeFor, ...trace } = {}) => {
     const digests = digestsOf(endpoint, command, args) ?? RESERVED_DIGESTS.get(command);
     const response = await transport.ask(
       {
@@ -44,6 +45,7 @@ export function callOn(transport: RequestTransport, digestsOf: CallerOptions["di
         args,
         ...(digests === undefined ? {} : { digests }),
         correlation: traceOf(trace),
+        madeFor,
       },
       deadlineMs,
     );

@@ -37,6 +37,7 @@ import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, cre
 import { mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
 import type { ListedEndpoint } from "../contract/registry.ts";
+import type { MadeForOption } from "../contract/wire/made-for.ts";
 
 export type EndpointClientOptions = {
   readonly transport: RequestTransport;
@@ -52,23 +53,24 @@ export type EndpointClientOptions = {
 };
 
 /** Options of `session.endpoints.call` and `cast`. */
-export type CommandOptions = TraceContext & {
-  /** Total time allowed in milliseconds, including contract lookup and retries. */
-  readonly deadlineMs?: number;
-  /** 1 to 64 letters, digits, `_` or `-`. The handler can use it to recognise a repeated call. Default: a new id. */
-  readonly requestId?: string;
-  /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
-  readonly auth?: string;
-  /** The actor that a targeted command applies to. */
-  readonly target?: CallTarget;
-  /** The id of the instance to call. By default, any instance may handle the call. */
-  readonly instance?: string;
-  /**
-   * Allows only this incarnation (instance and epoch) to run the command. `"described"` selects the one that answered
-   * `describe`.
-   */
-  readonly bind?: Bind | "described";
-};
+export type CommandOptions = TraceContext &
+  MadeForOption & {
+    /** Total time allowed in milliseconds, including contract lookup and retries. */
+    readonly deadlineMs?: number;
+    /** 1 to 64 letters, digits, `_` or `-`. The handler can use it to recognise a repeated call. Default: a new id. */
+    readonly requestId?: string;
+    /** Authorization data, such as a capability handle. It can only narrow what your credential allows. */
+    readonly auth?: string;
+    /** The actor that a targeted command applies to. */
+    readonly target?: CallTarget;
+    /** The id of the instance to call. By default, any instance may handle the call. */
+    readonly instance?: string;
+    /**
+     * Allows only this incarnation (instance and epoch) to run the command. `"described"` selects the one that answered
+     * `describe`.
+     */
+    readonly bind?: Bind | "described";
+  };
 
 /** Retry options of `session.endpoints.call`. */
 export type RepeatOptions = {
@@ -79,7 +81,7 @@ export type RepeatOptions = {
 };
 
 /** Options of `session.endpoints.scatter`. */
-export type ScatterOptions = Pick<CommandOptions, "deadlineMs" | keyof TraceContext | "target"> & {
+export type ScatterOptions = Pick<CommandOptions, "deadlineMs" | keyof TraceContext | "target" | "madeFor"> & {
   /** How long to collect late replies after the deadline, in milliseconds. Default: 250. */
   readonly graceMs?: number;
 };
@@ -137,7 +139,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     resolved: VerifiedCommand,
     to: RouteTo,
     args: unknown,
-    { target, bind, requestId, auth, ...trace }: CommandOptions,
+    { target, bind, requestId, auth, madeFor, ...trace }: CommandOptions,
   ): Promise<TransportRequest> => {
     const { command } = resolved;
     checkClass(endpoint, resolved);
@@ -155,6 +157,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       ...(addressed.body === undefined ? {} : { target: addressed.body }),
       ...(bind === undefined ? {} : { bind: bind === "described" ? resolved.by : bind }),
       correlation: traceOf(trace),
+      madeFor,
       ...(auth === undefined ? {} : { auth }),
       ...(requestId === undefined ? {} : { id: requestId }),
     };

@@ -15,6 +15,7 @@ import type { Inquiry } from "../contract/wire/inquiry.ts";
 import type { CallAddress, Incarnation } from "../contract/wire/grammar.ts";
 import { notSerialisableError, tooLarge } from "./call-errors.ts";
 import type { Digests } from "./builtin-digests.ts";
+import type { MadeFor } from "../contract/wire/made-for.ts";
 
 export type { Digests };
 
@@ -27,6 +28,7 @@ export type TransportRequest = {
   /** Restricts the request to one instance at one epoch. */
   readonly bind?: Bind;
   readonly correlation?: TraceContext | undefined;
+  readonly madeFor?: MadeFor | undefined;
   /** Authorization data, such as a handle. */
   readonly auth?: string;
   /** Replaces the generated request id. */
@@ -85,6 +87,7 @@ export function encodeRequest(
     from: { id: dotForm(caller.principal), name },
     deadlineMs: head.deadlineMs,
     correlation,
+    madeFor: request.madeFor,
     attempt: head.attempt,
     inquiry: request.inquiry,
     knownRevision: request.knownRevision,

@@ -38,6 +38,8 @@ import { artifactRefused } from "../../delegation/contract/refusals.ts";
 import { Inquiry, type InquiryAnswer, LATER_INSTANCE_DETAIL } from "../contract/wire/inquiry.ts";
 import type { CallMemory, RememberedCall } from "./call-memory.ts";
 import { parseArgs, parseResult } from "./payloads.ts";
+import type { Requester } from "../contract/wire/made-for.ts";
+import { type ConfirmRequester, findRequester } from "./requester.ts";
 
 /** An endpoint instance and the commands it serves. */
 export type Responder = {
@@ -58,6 +60,7 @@ export type Responder = {
   readonly checkTarget: (target: BodyTarget, caller: Caller, mode?: AuthzMode, command?: string) => Promise<void>;
   /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
+  readonly confirmRequester?: ConfirmRequester | undefined;
   /** A local check before every handler. */
   readonly guard: Guard | undefined;
   /** By default the caller gets the text of any exception. */
@@ -219,7 +222,7 @@ async function run(
     if (performance.now() >= end) throw deadlinePassed();
   }
   const args = await parseArgs(compiled, request.args);
-  const call = new LazyCallContext(checked, end);
+  const call = new LazyCallContext(checked, end, responder.confirmRequester);
   if (responder.guard !== undefined) {
     await responder.guard(compiled.declaration.name, args, call);
     if (performance.now() >= end) throw deadlinePassed();
@@ -234,6 +237,7 @@ async function run(
 class LazyCallContext implements CallContext {
   readonly caller: Caller;
   readonly from: string;
+  readonly requester: CallContext["requester"];
   readonly requestId: string;
   readonly target: BodyTarget | undefined;
   readonly traceparent: string | undefined;
@@ -243,9 +247,11 @@ class LazyCallContext implements CallContext {
   #signal: AbortSignal | undefined;
 
   /** `end` is the deadline, as a `performance.now()` time. */
-  constructor({ request, caller, target }: CheckedRequest, end: number) {
+  constructor({ request, caller, target }: CheckedRequest, end: number, confirm: ConfirmRequester | undefined) {
+    let requester: Promise<Requester> | undefined;
     this.caller = caller;
     this.from = dotForm(caller.principal);
+    this.requester = () => (requester ??= findRequester(confirm, request["madeFor"], { caller }));
     this.requestId = request.id;
     this.target = target;
     this.traceparent = request.correlation?.traceparent;

@@ -4,12 +4,20 @@ import type { Args, ClusterDeclaration, Command, CommandName, Result } from "../
 import type { EndpointSession } from "../contract/endpoint-session.ts";
 import type { BodyTarget, TraceContext } from "../contract/wire/envelope.ts";
 import type { Caller } from "../../core/contract/principals.ts";
+import type { Requester } from "../contract/wire/made-for.ts";
 
 /** The second argument of a command's handler. */
 export type CallContext = TraceContext & {
   readonly caller: Caller;
   /** The authenticated caller, as `owner.actor`. */
   readonly from: string;
+  /**
+   * Finds whom the call is for: the requester of the work that it is made for, or else the caller. Await it before you
+   * change anything, because its errors tell the caller that nothing ran. It throws `failed-precondition` if that work is
+   * not the caller's or has ended, and `unavailable` if the space cannot confirm it now. In an action, it waits instead.
+   * @example const { id } = await call.requester();
+   */
+  readonly requester: () => Promise<Requester>;
   readonly requestId: string;
   /** The actor that a targeted command applies to, already validated by the endpoint's `checkTarget` option. */
   readonly target: BodyTarget | undefined;

@@ -104,6 +104,7 @@ export type ServeOptions = {
   /** A local check that runs before every handler. */
   readonly guard?: Guard;
   readonly checkHandle?: Responder["checkHandle"];
+  readonly confirmRequester?: Responder["confirmRequester"];
   readonly callerErrorOf?: Responder["callerErrorOf"];
   /** Groups commands into lanes with separate concurrency limits. By default there is one lane. */
   readonly lane?: (command: string) => string;
@@ -143,6 +144,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     describe: options.describe,
     guard: options.guard,
     checkHandle: options.checkHandle,
+    confirmRequester: options.confirmRequester,
     callerErrorOf: options.callerErrorOf,
   };
   const instanceResponder = withInstanceHandlers(responder, options);

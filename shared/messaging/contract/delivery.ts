@@ -12,11 +12,12 @@ import {
 } from "../../requests/contract/requests.ts";
 import * as shape from "./delivery-shapes.ts";
 import * as statusShape from "./delivery-status-shapes.ts";
+import { RequesterAnswer, RequesterArgs } from "../../requests/contract/requester.ts";
 
 export const DELIVERY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
-  revision: 8,
+  revision: 9,
   commands: [
     write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
       callers: ["provisioner", "auth-server"],
@@ -33,6 +34,11 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("request", RequestCommandArgs, RequestCommandAnswer, { callers: ["agent"], isRecent: true }),
     write("conversation", ConversationArgs, ConversationPage, { callers: ["agent"], isRecent: true }),
+    // Tells a service whom a call is for.
+    read("requester", RequesterArgs, RequesterAnswer, {
+      callers: ["agent", "unattended-service", "workflow", "supervisor"],
+      isRecent: true,
+    }),
     read("requests-waiting", WaitingRequestsArgs, WaitingRequests, { callers: ["operator"] }),
     // Confirms that the service records takes, and returns the epoch (creation time) of the role request stream.
     read("anycast-takes", shape.AnycastTakesArgs, shape.AnycastTakesAnswer, { callers: ["agent"] }),

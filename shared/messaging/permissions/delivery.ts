@@ -64,7 +64,7 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
 
 /** Allows recording the state of requests and threads. */
 function requestRows({ space }: ServeScope): Row[] {
-  const { records, admission } = spaceNames(space).bucket;
+  const { records, admission, workflow } = spaceNames(space).bucket;
   return [
     pub(store, kvKey(records, recordFilter("request")), "the state of requests"),
     pub(store, kvKey(records, recordFilter("thread")), "the order of requests in threads"),
@@ -80,6 +80,9 @@ function requestRows({ space }: ServeScope): Row[] {
     pub(store, jsApi.messageDelete(spaceNames(space).dm), "erase the messages of requests"),
     pub(store, jsApi.directGet(bucketStream(records)), "find open requests"),
     pub(store, jsApi.messageGet(bucketStream(admission)), "find the caller for which a run sends a request"),
+    ...[bucketStream(workflow), spaceNames(space).epf].map((stream) =>
+      pub(store, jsApi.messageGet(stream), "find the requester of a run or a turn"),
+    ),
   ];
 }
 

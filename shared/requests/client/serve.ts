@@ -19,6 +19,7 @@ import { uploadAll } from "./files.ts";
 import { handBack } from "./hand-back.ts";
 import type { ActiveRequest, ActiveRequestHandler, RequestAnswer, ServeOptions } from "./types.ts";
 import { type OwnWork, termsOf } from "./work.ts";
+import { traceOf } from "../../endpoints/contract/wire/envelope.ts";
 
 type Server = {
   readonly session: Session;
@@ -73,6 +74,7 @@ async function answer(
 ): Promise<void> {
   const { end, ...work } = await server.begin(item);
   const terms = termsOf(item);
+  const inherited = { ...traceOf(terms), madeFor: work.madeFor };
   const request: ActiveRequest = {
     ...work,
     id: requestIdOf(item.id) ?? item.id,
@@ -88,6 +90,10 @@ async function answer(
     jsonSchema: terms?.jsonSchema,
     traceparent: terms?.traceparent,
     tracestate: terms?.tracestate,
+    call: (endpoint, command, args, options) =>
+      server.session.endpoints.call(endpoint, command, args, { ...inherited, ...options }),
+    submit: (endpoint, command, args, options) =>
+      server.session.submit(endpoint, command, args, { ...inherited, ...options }),
     ask: askFor(server.session, item, (change) => {
       // A peer's answer counts as progress.
       work.write("");

@@ -11,6 +11,9 @@ import type { InboxItem } from "../../messaging/client/inbox/item.ts";
 import type { Content } from "../../messaging/client/publish/compose.ts";
 import type { TextChange } from "./drafts.ts";
 import type { ReceivedMessage, RequestWork } from "./work.ts";
+import type { MadeFor } from "../../endpoints/contract/wire/made-for.ts";
+import type { EndpointClient } from "../../endpoints/client/endpoint-client.ts";
+import type { Goals } from "../../actions/client/types.ts";
 
 /** A file to send with a request or an answer. */
 export type FileToSend = {
@@ -38,6 +41,8 @@ export type RequestOptions = {
    * deadline, the trace and the conversation, and is cancelled if the parent is cancelled, expires or fails.
    */
   readonly parent?: ReceivedMessage | undefined;
+  /** Without `parent`: the work whose requester the new request gets, such as the `madeFor` of a workflow's turn. */
+  readonly madeFor?: MadeFor | undefined;
   /** The W3C trace context, which the recipient gets. Default: the parent's. */
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that goes with `traceparent`. */
@@ -71,7 +76,7 @@ export type Requests = {
 
 /** A request for a handler. Your own tests can create one. */
 export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
-  Omit<RequestWork, "end" | "requester"> & {
+  Omit<RequestWork, "end" | "requester" | "madeFor"> & {
     /** It stays the same if the request is delivered again after a crash. */
     readonly id: string;
     /** The sender's name for the thread. Two senders can choose the same. */
@@ -96,7 +101,11 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
 
 /** What the callback of `session.onRequest` gets. */
 export type ActiveRequest = IncomingRequest &
-  Pick<RequestWork, "requester"> & {
+  Pick<RequestWork, "requester" | "madeFor"> & {
+    /** Like `session.endpoints.call`, but the service gets this request's requester and trace. */
+    readonly call: EndpointClient["call"];
+    /** The same for `session.submit`. */
+    readonly submit: Goals["submit"];
     /**
      * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
      * `concurrency`, so agents that ask each other cannot block each other.

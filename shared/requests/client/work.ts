@@ -9,11 +9,15 @@ import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf 
 import type { Requester } from "../contract/requester.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
+import type { MadeFor } from "../../endpoints/contract/wire/made-for.ts";
+import { madeForRequest } from "./requester.ts";
 
 /** The result of `session.requests.begin`. */
 export type RequestWork = {
   /** Whom the request is for: the sender of its tree's first request. For a plain message, it is the sender. */
   readonly requester: Requester;
+  /** Pass it as this option to the calls that you make for the request. A plain message has none. */
+  readonly madeFor?: MadeFor | undefined;
   /** Aborted when nobody needs your answer any more. Check it before you start, because that can already be so. */
   readonly signal: AbortSignal;
   /** Shows the sender more of the answer. It never waits, and the text is not stored. Even `""` tells `cotal doctor` that you make progress. */
@@ -77,7 +81,15 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   const unneeded = new AbortController();
   const { isForOther = terms?.isForOther === true, contextId } = message;
   let requester: Requester = { id: from.id, ...(contextId !== undefined && { thread: contextId }) };
-  const untracked: OwnWork = { requester, signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
+  const madeFor = madeForRequest(messageId, from.id);
+  const untracked: OwnWork = {
+    requester,
+    madeFor,
+    signal: unneeded.signal,
+    write: ignore,
+    restart: ignore,
+    end: ignore,
+  };
   const id = requestIdOf(messageId);
   if (id === undefined) return untracked;
 
@@ -133,6 +145,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   void watch();
   return {
     requester,
+    madeFor,
     signal: unneeded.signal,
     write: (text) => {
       activeAt = performance.now();

@@ -15,6 +15,7 @@ import { AnswerJsonSchema, AnswerSchema } from "./answer-schema.ts";
 import { RequestHealth } from "./health.ts";
 import { Requester } from "./requester.ts";
 import { ReportedUsage, RequestUsage } from "./usage.ts";
+import { MadeFor } from "../../endpoints/contract/wire/made-for.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -99,6 +100,8 @@ export const SendRequestArgs = z.object({
   timeoutMs: z.int().min(1).max(REQUEST_LIMITS.maxTimeoutMs).optional(),
   /** The request for which this one is made. */
   parent: unlisted(RequestRef),
+  /** Without `parent`: the work whose requester this one gets. */
+  madeFor: unlisted(MadeFor),
   traceparent: unlisted(Traceparent),
   tracestate: unlisted(Tracestate),
   /** The A2A publication through which the request came. */

@@ -54,6 +54,7 @@ import { watchRestarts } from "../../endpoints/client/restart-wait.ts";
 import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
 import type { Responder } from "../../endpoints/server/answer.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
+import { confirmingRequesters } from "../../requests/client/requester.ts";
 
 /** Long enough for the provisioner to verify that a previous process has disconnected. */
 const REGISTER_MS = 25_000;
@@ -129,8 +130,10 @@ async function registerAndServe(
   const sessions = serveSessions(sessionHost, contract, hosted.handlers);
   const handlers = enforceTraits(governed, contract, sessions.handlers);
   const signReceipt = receiptKey && receiptSigner(receiptKey, session, instance);
+  const confirmRequester = confirmingRequesters(session.call, onFault);
   const executor = createExecutor({
     ...hosted,
+    confirmRequester,
     handlers,
     // The provisioner checks the target of a submission before it lets the work start.
     checkTarget: hosted.checkTarget ?? (() => Promise.resolve()),
@@ -177,6 +180,7 @@ async function registerAndServe(
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         describe: hosted.describe,
+        confirmRequester,
         checkHandle: handleCheck(session.call, instanceId),
         view: trustedView({ call: lookUp, endpoint, contract, ...faultHandler(hosted) }),
         checkTarget: hosted.checkTarget ?? defaultTargetCheck(session, endpoint, onFault),

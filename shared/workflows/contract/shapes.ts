@@ -159,7 +159,11 @@ const encoding = { sourceEncoding: added(5, z.literal("deflate")) };
 /** `LanguageOption` and `BudgetOption` as the SDK sends them. */
 const runOptions = { language: added(2, z.enum(["1", "2"])), budget: added(2, Budget), ...encoding };
 
-export const StartRequest = StartArgs.extend(runOptions);
+export const StartRequest = StartArgs.extend({
+  ...runOptions,
+  /** From the A2A server: the open request that its caller names as the parent. The run gets its requester. */
+  parent: added(7, z.strictObject({ sender: label, messageId: label })),
+});
 export type StartRequest = z.infer<typeof StartRequest>;
 
 /** `created` is false if the key already belonged to a run. */

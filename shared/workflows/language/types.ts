@@ -327,6 +327,12 @@ export type RunState = {
   readonly runId: string;
   readonly pins: Pins;
   readonly input?: Json;
+  /** The value of `cotal.requester`. A simulation has a stand-in. */
+  readonly requester?: {
+    readonly id: string;
+    readonly name?: string | undefined;
+    readonly thread?: string | undefined;
+  };
   /** True for a child run whose steps a clean-up of one of its ancestors may undo. */
   readonly parentCleansUp?: boolean | undefined;
   /** Every entry so far, in append order. */

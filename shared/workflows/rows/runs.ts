@@ -8,6 +8,7 @@ import { BudgetRef } from "./budget.ts";
 import { idToken } from "./records.ts";
 import { RunError, RunLogLine, RunSummary, Schedule } from "../contract/shapes.ts";
 import { withoutSourceMarks } from "./migrations/source-marks.ts";
+import { Requester } from "../../requests/contract/requester.ts";
 
 const count = z.int().nonnegative();
 
@@ -84,6 +85,8 @@ export const RunRow = z.looseObject({
   budget: BudgetRef.optional(),
   /** Distinguishes the starter from a later actor of the same name. */
   starterUid: z.string(),
+  /** Absent if it is the starter, without a thread. Read it with `requesterOfRun`. */
+  requester: Requester.optional(),
   /** The run's `revision` pin. The specification's record of the other pins allows no more fields. Absent means 0. */
   revision: count.optional(),
   /** For a child run: the run at the top of its tree, and the number of levels below it. */
@@ -120,6 +123,8 @@ export const RunRow = z.looseObject({
   cleanedUp: z.boolean().optional(),
 });
 export type RunRow = z.infer<typeof RunRow>;
+
+export const requesterOfRun = ({ requester, startedBy }: RunRow): Requester => requester ?? { id: startedBy };
 
 /** The id of the first run that this one continues, or its own. Later ids add a hyphen and a hash to that. */
 export const chainOf = (runId: string): string => runId.split("-")[0] ?? runId;

@@ -35,6 +35,7 @@ const COMMANDS = [
   "groups-show",
   "file-write",
   "conversation",
+  "requester",
   "request",
   "requests-waiting",
   "request-erase",
@@ -249,6 +250,8 @@ export function delivery(who: Who): Expected[] {
         ...pub(`$KV.cotal_records_${s}.requsage.*.*.*`, `$KV.cotal_records_${s}.reqsums.*.*`),
         ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`, `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.*`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
+        // For the requester of a run or a turn.
+        ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_workflow_${s}`, `$JS.API.STREAM.MSG.GET.EPF_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),
         ...pub(`$JS.API.DIRECT.GET.DLV_${s}`, `$JS.API.CONSUMER.RESET.DLV_${s}.*`),

@@ -40,6 +40,7 @@ export function workflowFront(who: Who): Expected {
       `cotal.${s}.ep.v1.reply.workflow.${uid}.${epoch}.*.*.*.*.*`,
     ),
     ...calls(who, "register", "checkpoint", "run-data-prune", "reserve-release"),
+    ...callsOf("delivery", who, "requester"),
     ...callsOf("auth", who, "run-admit", "run-login", "run-retire", "run-identity-prune"),
   ];
   return { account: "front", must, deny: callerDeny(who), mustNot: never(who) };

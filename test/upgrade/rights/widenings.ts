@@ -17,4 +17,9 @@ export const WIDENINGS: readonly Widening[] = [
     rights: ["pub ep.one.delivery.conversation.OWNER.ACTOR.UID.*"],
     reason: "An agent reaches only its own conversations, and those of the requests that it holds.",
   },
+  {
+    given: ["pub ep.one.delivery.request.OWNER.ACTOR.UID.*"],
+    rights: ["pub ep.one.delivery.requester.OWNER.ACTOR.UID.*"],
+    reason: "It names a requester only to whoever has been given a reference to the work, as a service is.",
+  },
 ];

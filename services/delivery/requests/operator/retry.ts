@@ -54,14 +54,14 @@ async function retryOf(
   content: Content,
   timeoutMs = original.expiresAt - original.createdAt,
 ): Promise<RequestRow> {
-  const { sender, to, thread, schema, jsonSchema, digest, traceparent, tracestate } = original;
+  const { sender, requester, to, thread, schema, jsonSchema, digest, traceparent, tracestate } = original;
   const [id, createdAt] = [retryIdFor(original), Date.now()];
   return {
     v: 1,
     id,
     messageId: `${id}-${randomBytes(8).toString("hex")}`,
     sender,
-    requester: original.requester && { ...original.requester, thread: thread ?? id },
+    requester: requester?.id === dotForm(sender) ? { ...requester, thread: thread ?? id } : requester,
     to,
     // The operator may have replaced the agent in order to repair it.
     recipientUid: "agent" in to ? await currentLifecycle(context, to.agent) : undefined,

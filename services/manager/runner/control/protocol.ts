@@ -22,6 +22,7 @@ import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answ
 import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
 import type { TracingVariables } from "../../../../shared/core/tracing/tracer.ts";
 import type { HeldCall } from "../../../../shared/checkpoints/contract/held-call.ts";
+import type { MadeFor } from "../../../../shared/endpoints/contract/wire/made-for.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
@@ -224,6 +225,10 @@ export type WorkflowTurn = {
   readonly attempts?: number | undefined;
   /** Whether the turn fails instead of repeating a prompt. */
   readonly once?: boolean | undefined;
+  /** Default: the caller. */
+  readonly requester?: Requester | undefined;
+  /** Names the turn in the calls and requests that the agent makes for it. */
+  readonly madeFor?: MadeFor | undefined;
   /** The trace context for the calls that the agent makes during the turn. */
   readonly traceparent?: string | undefined;
 };

@@ -15,6 +15,7 @@ import type { PresenceCondition, RosterSkill } from "../../../../shared/messagin
 import type { AttachedFile } from "../control/protocol.ts";
 import type { PromptMessage } from "../prompts/message.ts";
 import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
+import type { MadeFor } from "../../../../shared/endpoints/contract/wire/made-for.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 
@@ -104,6 +105,8 @@ export type PlainMessage = {
   readonly key: string;
   readonly from: string;
   readonly requester: Requester;
+  /** Names a request or a workflow's turn in the calls that are made for it. */
+  readonly madeFor?: MadeFor | undefined;
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
   readonly text: string;

@@ -81,7 +81,7 @@ export async function sendToPeer(
 }
 
 /** A model does not stop at once, and must start nothing more for work that has been cancelled. */
-function assertNotInterrupted({ turn, stopping, wasJustInterrupted }: ToolHost): void {
+export function assertNotInterrupted({ turn, stopping, wasJustInterrupted }: ToolHost): void {
   // Without its turn, a message would belong to no request, so neither a cancellation nor an erasure would reach it.
   if (stopping.aborted || (turn()?.isInterrupted ?? wasJustInterrupted()))
     throw notExecuted(ErrorCode.Cancelled, "your turn has been interrupted", "end it");
@@ -133,7 +133,8 @@ function sendRequest(
     const inherited = childOptions(turn, question, content, options);
     if (inherited !== undefined)
       host.parents.expectChild(requestIdFor(host.session.me.principal, inherited.idempotencyKey));
-    const sent = await host.session.request(question.to, content, { ...turn.trace, ...options, ...inherited });
+    const { madeFor } = turn.work.details;
+    const sent = await host.session.request(question.to, content, { ...turn.trace, ...options, madeFor, ...inherited });
     host.exchanges.sent(sent.id, nextInExchange(turn));
     noteQuestion(host, turn, sent.id);
     if (inherited === undefined) addDelegation(host, turn, sent.id);

@@ -11,7 +11,7 @@ import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.t
 import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { resolveRecipient } from "../../../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
-import { linkedRequests, sendToPeer } from "./ask-peers.ts";
+import { assertNotInterrupted, linkedRequests, sendToPeer } from "./ask-peers.ts";
 import { receiveAnswersFiles } from "./files.ts";
 import { linkedPost } from "./messages.ts";
 import { type ToolHost, countWait } from "./tool-host.ts";
@@ -61,8 +61,9 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
   };
 }
 
-/** Makes the agent's calls part of its turn's trace, and keeps a thread from reading other threads through a command. */
-function endpointCalls({ session, launch, turn }: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
+/** Makes the agent's calls part of its turn's work and trace, and keeps a thread from reading other threads through a command. */
+function endpointCalls(host: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
+  const { session, launch, turn } = host;
   const traceparent = (): string | undefined => turn()?.trace.traceparent;
   const traced =
     <Result>(
@@ -74,7 +75,13 @@ function endpointCalls({ session, launch, turn }: ToolHost): Pick<Session, "call
         const message = `an agent with threads cannot call ${endpoint} ${command}, which could show it other threads`;
         throw notExecuted(ErrorCode.PermissionDenied, message, "use the other cotal tools");
       }
-      return send(endpoint, command, args, { traceparent: traceparent(), ...options });
+      // Without its turn, the call would count as the agent's own.
+      if (closed.length > 0) assertNotInterrupted(host);
+      return send(endpoint, command, args, {
+        traceparent: traceparent(),
+        madeFor: turn()?.work.details.madeFor,
+        ...options,
+      });
     };
   // Only the tools themselves use `call`. The model chooses the command of the other two. The manager's actions start
   // agents and turns, but its other commands include `logs`.

@@ -44,16 +44,16 @@ export function programTurns(
     const id = queue.all()[0]?.key ?? "";
     const turn = workflows.get(id);
     if (turn === undefined) return undefined;
-    const { from, run, prompt = "", schema, jsonSchema } = turn;
+    const { from, run, prompt = "", schema, jsonSchema, requester = { id: from }, madeFor } = turn;
     if (current !== id) {
       endTagging?.();
-      endTagging = transcript.beginTurn(undefined, () => ({ tags: [tagOf(from)] }));
+      endTagging = transcript.beginTurn(undefined, () => ({ tags: [tagOf(from)], requester: requester.id }));
       transcript.ofThread(undefined).add("prompt", prompt);
     }
     current = id;
     status.set({ state: "working" });
     const files = workflows.filesOf(id).map(({ name, path }) => ({ name, path }));
-    return { id, from, run, prompt, schema, jsonSchema, files };
+    return { id, from, requester, madeFor, run, prompt, schema, jsonSchema, files };
   };
   const settle = (id: string, outcome: TurnOutcome): void => {
     if (current === id) {

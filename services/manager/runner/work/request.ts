@@ -24,6 +24,7 @@ import { rememberFiles, restoreFiles } from "../prompts/thread-files.ts";
 import { MessageWork } from "./message.ts";
 import { firstDeliveries, sendNotice, sendReply } from "./replies.ts";
 import type { AwaitedResult, Conclusion, PeerRules, ToolUse, Work } from "./work.ts";
+import { madeForRequest } from "../../../../shared/requests/client/requester.ts";
 
 type Result = { readonly state: ReplyPart["state"]; readonly text: string; readonly value?: Json };
 
@@ -86,7 +87,8 @@ export class TrackedRequestWork extends MessageWork {
   }
 
   override get details(): Work["details"] {
-    return { ...super.details, request: receivedOf(this.#request), trace: this.#tracked };
+    const madeFor = madeForRequest(this.#request.id, this.#request.from);
+    return { ...super.details, request: receivedOf(this.#request), madeFor, trace: this.#tracked };
   }
 
   /** Streams the latest passage that is not blank, because that becomes the answer. */

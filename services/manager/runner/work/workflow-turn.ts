@@ -15,6 +15,8 @@ import { MessageWork } from "./message.ts";
 import { markPrompted, removeMarks } from "./prompt-marks.ts";
 import { isPerson } from "./replies.ts";
 import type { AddedMessage, AwaitedResult, Conclusion, PeerRules, ToolUse, Work } from "./work.ts";
+import type { Requester } from "../../../../shared/requests/contract/requester.ts";
+import type { WorkflowTurn } from "../control/protocol.ts";
 
 const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
 const NOT_REPEATED = "it was already prompted once, and may or may not have done the work";
@@ -22,6 +24,8 @@ const NOT_REPEATED = "it was already prompted once, and may or may not have done
 export class WorkflowTurnWork extends MessageWork {
   readonly purpose: string | undefined;
   readonly #driver: Driver;
+  /** It is kept, so that a call after a cancellation is refused, and does not count as the agent's own. */
+  readonly #origin: Pick<WorkflowTurn, "requester" | "madeFor">;
   /** By a message's id: whether the agent has read it. */
   readonly #added = new Map<string, () => boolean>();
 
@@ -29,6 +33,11 @@ export class WorkflowTurnWork extends MessageWork {
     super(context, key, input);
     this.purpose = context.workflows.get(key)?.run;
     this.#driver = driver;
+    this.#origin = context.workflows.get(key) ?? {};
+  }
+
+  override get requester(): Requester {
+    return this.#origin.requester ?? super.requester;
   }
 
   /** A peer's reply repeats the schema of the `ask`. */
@@ -40,7 +49,7 @@ export class WorkflowTurnWork extends MessageWork {
   override get details(): Work["details"] {
     const { workflows } = this.context;
     const files = [...super.details.files, ...workflows.filesOf(this.input.key)];
-    return { files, trace: workflows.get(this.key) ?? {} };
+    return { files, madeFor: this.#origin.madeFor, trace: workflows.get(this.key) ?? {} };
   }
 
   override get needsPreparing(): boolean {

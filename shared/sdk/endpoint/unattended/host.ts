@@ -2,7 +2,7 @@
  * Hosts an unattended service: a user-owned service that has no hosting actor, and renews its own tokens over HTTP.
  *
  * Invariants
- * 1. Its one connection serves, and asks the provisioner about callers and targets. A renewal hands that connection over.
+ * 1. Its one connection serves, and asks the space about callers, targets and requesters. A renewal hands that connection over.
  * 2. The host stops once it is revoked or replaced, or the auth service says that it no longer has the routes. Other failures are retried.
  */
 import { randomBytes } from "node:crypto";
@@ -31,6 +31,7 @@ import { BACKOFF, DEFAULT_LIMITS, STARTUP_WAIT_MS, renewalDelayMs } from "../hos
 import { defaultTargetCheck } from "../target-check.ts";
 import { callerChecks } from "../user-service.ts";
 import { Registration, type RegistrationOptions, type Tokens } from "./registration.ts";
+import { confirmingRequesters } from "../../../requests/client/requester.ts";
 
 /** Two processes with one state file are one instance, so neither can say that a request has not run. */
 class SharedCallMemory extends CallMemory {
@@ -205,6 +206,7 @@ function connector(options: SessionOptions, hosted: HostedEndpoint, contract: Co
         publicDescriptor: hosted.publicDescriptor ?? false,
         describe: hosted.describe,
         checkTarget: hosted.checkTarget ?? defaultTargetCheck({ call, me: { mode: "auth" } }, endpoint, onFault),
+        confirmRequester: confirmingRequesters(call, onFault),
         ...callerChecks({ call }, hosted, contract, instanceId),
         concurrency: hosted.concurrency ?? DEFAULT_LIMITS.concurrency,
         perCaller: hosted.perCaller ?? DEFAULT_LIMITS.perCaller,

@@ -6,7 +6,7 @@ import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.t
 import { type Eventual, after } from "../runtime/eventual.ts";
 import { type Fn, type Value, fault, unsupported } from "../runtime/values.ts";
 import { type Work, atOnce, paced } from "../runtime/work.ts";
-import type { EffectKind, OwnStepKind, StepKind } from "../types.ts";
+import type { EffectKind, OwnStepKind, RunState, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import { freezeArguments } from "./boundary.ts";
 import { type Branch, CANCELLED } from "./branch.ts";
@@ -121,10 +121,16 @@ function cotalFunctions({ added }: StepTable): Record<string, Fn> {
   return { call, post, despawn, ...Object.fromEntries(addedEffects), ...later };
 }
 
+const SIMULATED_REQUESTER: NonNullable<RunState["requester"]> = { id: "simulated.requester" };
+
 /** Returns the value of `cotal` for one run. */
 export function cotalRecord(root: Branch): Value {
-  return Object.freeze({
-    input: atOnce(recordableJson(root.walk.run.input ?? null, "input", root, toResult)),
+  const { input = null, requester: { id, name, thread } = SIMULATED_REQUESTER } = root.walk.run;
+  const listed = {
+    input: atOnce(recordableJson(input, "input", root, toResult)),
     ...cotalFunctions(root.walk.steps),
-  });
+  };
+  // It is neither listed nor charged, so that a stored run computes what it did without it.
+  const value = Object.freeze({ id, ...(name !== undefined && { name }), ...(thread !== undefined && { thread }) });
+  return Object.freeze(Object.defineProperty(listed, "requester", { value }));
 }

@@ -63,7 +63,7 @@ export class StepTable {
       ...[...this.added].map(([kind, { signature }]) => [kind, signature] as const),
     ]);
     const cotalSteps = ["call", "post", "despawn", ...this.added.keys(), "child", "signal", "receive"];
-    this.cotalMembers = ["input", "output", ...cotalSteps, "continueAsNew", "defer", "request"];
+    this.cotalMembers = ["input", "output", ...cotalSteps, "continueAsNew", "defer", "request", "requester"];
   }
 
   isStep(name: string | undefined): boolean {

@@ -79,7 +79,7 @@ async function callCommand(
 ): Promise<unknown> {
   const { session, message, signal, timings } = context;
   const { traceparent, tracestate } = message.trace;
-  const options = { requestId: key, traceparent, tracestate };
+  const options = { requestId: key, madeFor: message.madeFor, traceparent, tracestate };
   const retryIf = (error: ReturnType<typeof toCotalError>): boolean =>
     isUnreachable(error) && (onlyReads || error.outcome === Outcome.NotExecuted);
   return (
@@ -93,7 +93,8 @@ async function runAction(context: CallContext, { endpoint, name, value, key }: C
   const { session, message, signal, timings, transcript, turn } = context;
   const { traceparent, tracestate } = message.trace;
   const policy = { retryIf: isUnreachable, delay: timings.retryMs, signal };
-  const goal = await retry(policy, () => session.submit(endpoint, name, value, { id: key, traceparent, tracestate }));
+  const options = { id: key, madeFor: message.madeFor, traceparent, tracestate };
+  const goal = await retry(policy, () => session.submit(endpoint, name, value, options));
   try {
     return await goal.result({ signal });
   } finally {

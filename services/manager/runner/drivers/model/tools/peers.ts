@@ -69,6 +69,7 @@ async function send(
   return session.request(to, input.question, {
     ...turn.childOptions(to),
     ...message.trace,
+    madeFor: message.madeFor,
     files,
     idempotencyKey: key,
   });
