@@ -18,6 +18,7 @@ import {
 } from "../requests/support/requester-space.ts";
 import { sourceFile } from "../support/programs/programs.ts";
 import { take } from "../support/spaces/sessions.ts";
+import { approvalEvent } from "../../cli/webhooks/notify/events.ts";
 
 const POLL = { timeout: 60_000 };
 
@@ -190,6 +191,10 @@ test("a checkpoint says whom its run is for, and the run keeps its requester acr
   const [approval] = await approvals.list();
   const forAnn = { id: ann.me.id, thread: "vpn" };
   expect(approval.approval.details).toMatchObject({ requester: forAnn });
+  expect((await space.run("approvals")).out).toMatch(/^ {2}requester: \S*ann, in the thread "vpn"$/m);
+  const { summary, data } = approvalEvent(approval);
+  expect([summary, data["requester"]]).toEqual([expect.stringMatching(/ Requester: \S*ann\.$/), ann.me.id]);
+  expect(approvalEvent({ ...approval, endpoint: IT }).data).not.toHaveProperty("requester");
 
   await space.json("down");
   await space.up();

@@ -22,6 +22,7 @@ import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts";
 import { type Names, addressLabel } from "../../../shared/identity/contract/people.ts";
+import { forWhom } from "../../../shared/checkpoints/contract/for-whom.ts";
 
 type AnswerOptions = {
   readonly value?: string;
@@ -80,7 +81,7 @@ async function list(invocation: Invocation<object>, id?: string): Promise<Exit> 
       const subject = item.endpoint === EndpointName.Manager ? await subjects.ofApproval(session, item) : undefined;
       const { owner } = item.approval;
       const viewer = session.me.principal.owner;
-      const others = [owner, item.call?.requester?.id ?? owner].filter((each) => each.split(".")[0] !== viewer);
+      const others = [owner, forWhom(item).requester?.id ?? owner].filter((each) => each.split(".")[0] !== viewer);
       print(out, item, { viewer, names: await namesFor(session, others) }, subject);
     }
     return items;
@@ -107,14 +108,17 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
     value === undefined ? [] : [`  ${label}: ${oneLine(JSON.stringify(value))}`];
   // Any endpoint can write a prompt that looks like an agent's request, whose details only repeat its command.
   const isToolCall = endpoint === EndpointName.Manager;
+  // A run's requester has its own line.
+  const isOfRun = endpoint === EndpointName.Workflow && isObject(details);
+  const otherDetails = isOfRun ? { ...details, requester: undefined } : details;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
   const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, call, whyOnlyDeny, subject, schema, ...times },
     `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` ${isToolCall ? "of" : "for"} ${otherOwner}`}, ${expiry}`,
     `    ${isToolCall ? colourDiff(out, prompt).replaceAll("\n", "\n    ") : indented(prompt, 4)}`,
-    ...field("details", isToolCall ? undefined : details),
-    ...requesterLines(call ?? {}, labels),
+    ...field("details", isToolCall ? undefined : otherDetails),
+    ...requesterLines(forWhom(item), labels),
     ...field("request text", call?.requestText),
     ...field("approver", approver),
     ...(whyOnlyDeny === undefined ? [] : [`  You can only deny it: ${oneLine(whyOnlyDeny)}.`]),

@@ -18,6 +18,7 @@ import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { type Names, addressLabel } from "../../../shared/identity/contract/people.ts";
 import { REQUEST_ID } from "../../../shared/requests/contract/requests.ts";
+import { forWhom } from "../../../shared/checkpoints/contract/for-whom.ts";
 
 export const EVENT_TYPES = [
   "approval.requested",
@@ -80,7 +81,8 @@ function describeCall({ tool, requester, isOwnAgent }: HeldCall, owner: string, 
 
 /** `subject` is that of the run that asks, or whose agent does. */
 export function approvalEvent(item: Approval, subject?: Subject, names: Names = {}): Event {
-  const { id, endpoint, token, createdAt, approval, call = {} } = item;
+  const { id, endpoint, token, createdAt, approval } = item;
+  const call = forWhom(item);
   const choices = choicesOf(item)?.map(plain).join(", ");
   const answers = choices === undefined ? "" : ` Answers: ${choices}, send a note, stop.`;
   // Only built-in endpoints are trusted to say which run or agent asks.

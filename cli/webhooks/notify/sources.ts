@@ -28,6 +28,7 @@ import { isStuckAgentKey, stuckAgentEvent } from "./stuck-agents.ts";
 import { stuckManagerFinder } from "./stuck-managers.ts";
 import type { Names } from "../../../shared/identity/contract/people.ts";
 import { loadNames } from "../../../shared/messaging/client/presence/people.ts";
+import { forWhom } from "../../../shared/checkpoints/contract/for-whom.ts";
 
 type Client = { readonly call: Call };
 
@@ -61,9 +62,9 @@ function approvalReader(): Source["read"] {
   return async (client) => {
     const approvals = await approvalsOf(client).list();
     const events = [];
-    const owners = approvals.flatMap(({ call }) =>
-      call?.isOwnAgent === false ? (call.requester?.id.split(".")[0] ?? []) : [],
-    );
+    const owners = approvals
+      .map(forWhom)
+      .flatMap(({ isOwnAgent, requester }) => (isOwnAgent === false ? (requester?.id.split(".")[0] ?? []) : []));
     if (owners.some((owner) => !lookedUp.has(owner))) names = { ...names, ...(await loadNames(client)) };
     lookedUp = new Set(owners);
     for (const approval of approvals)

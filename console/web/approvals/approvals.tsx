@@ -16,6 +16,7 @@ import { ToolCallText } from "./tool-call-text.tsx";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { application } from "../extension.ts";
 import { HeldCallFacts } from "./requester.tsx";
+import { forWhom } from "../../../shared/checkpoints/contract/for-whom.ts";
 
 const MAX_SHOWN = 100;
 
@@ -116,7 +117,7 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   return (
     <form class="card stack approval" onSubmit={(event) => event.preventDefault()}>
       <Origin item={item} kind={isPermission ? "permission" : "checkpoint"} />
-      {item.call && <HeldCallFacts call={item.call} />}
+      <HeldCallFacts call={forWhom(item)} />
       {application && <application.BeforeQuestion item={item} />}
       {isPermission ? (
         <ToolCall text={approval.prompt} />

@@ -1,4 +1,4 @@
-/** Says whom a tool call is for, and what the agent was asked. */
+/** Says whom a tool call or a run is for, and what the agent was asked. */
 import { type VNode, createContext } from "preact";
 import { useContext } from "preact/hooks";
 import type { HeldCall } from "../../../shared/checkpoints/contract/held-call.ts";

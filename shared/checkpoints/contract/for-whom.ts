@@ -1,0 +1,21 @@
+/** Whom the work that waits for an approval is for, as people are told. */
+import { z } from "zod";
+import { Requester } from "../../endpoints/contract/wire/made-for.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { PERSON_ACTOR } from "../../identity/contract/people.ts";
+import type { HeldCall } from "./held-call.ts";
+import type { ApprovalRequest } from "./shapes.ts";
+
+type Waiting = { readonly endpoint: string; readonly approval: ApprovalRequest; readonly call?: HeldCall | undefined };
+
+const RunDetails = z.object({ requester: Requester });
+
+/**
+ * Returns an agent's held call, or a run's requester in the same form. A run that its owner has started for themselves counts
+ * as their own agent. Any endpoint can write `details`, so only the workflow host's count.
+ */
+export function forWhom({ endpoint, approval, call }: Waiting): HeldCall {
+  const run = endpoint === EndpointName.Workflow ? RunDetails.safeParse(approval.details).data : undefined;
+  if (run === undefined) return call ?? {};
+  return { requester: run.requester, isOwnAgent: run.requester.id === `${approval.owner}.${PERSON_ACTOR}` };
+}
