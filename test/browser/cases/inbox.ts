@@ -1,8 +1,9 @@
 /** The inbox, unread counts, search and drafts. */
 import type { Page } from "playwright-core";
 import { expect, test } from "vitest";
+import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { click, expectText } from "../browser.ts";
-import { MARKUP, alice, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
+import { MARKUP, alice, connectAs, expectAccessible, expectMarkupAsText, page, space } from "./shared.ts";
 
 const expectTitle = (subject: Page, title: string): Promise<void> => expect.poll(() => subject.title()).toBe(title);
 
@@ -12,6 +13,15 @@ async function search(subject: Page, query: string): Promise<void> {
 }
 
 export function inboxCases(): void {
+  test("a checkpoint says whom its run is for", async () => {
+    await space.json("actor", "grant", "shop", "--capability", "run");
+    const runs = runsOf(await connectAs("shop"));
+    const { runId } = await runs.start({ source: 'await checkpoint("go", "Refund it?");' });
+    await page.goto("/approvals");
+    await expectText(page, ".approval", /Requester.*shop.*Refund it/);
+    await runs.cancel(runId);
+  });
+
   test("lists approvals by deadline, and a failed run until it is dismissed", async () => {
     const ask = (name: string, timeout: string) =>
       space.runs.start({ name, source: `await checkpoint("go", "inbox ${MARKUP}", { timeout: "${timeout}" });` });
