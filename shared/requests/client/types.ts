@@ -13,7 +13,7 @@ import type { TextChange } from "./drafts.ts";
 import type { ReceivedMessage, RequestWork } from "./work.ts";
 import type { MadeFor } from "../../endpoints/contract/wire/made-for.ts";
 import type { EndpointClient } from "../../endpoints/client/endpoint-client.ts";
-import type { Goals } from "../../actions/client/types.ts";
+import type { Session } from "../../sdk/session/types.ts";
 
 /** A file to send with a request or an answer. */
 export type FileToSend = {
@@ -105,7 +105,7 @@ export type ActiveRequest = IncomingRequest &
     /** Like `session.endpoints.call`, but the service gets this request's requester and trace. */
     readonly call: EndpointClient["call"];
     /** The same for `session.submit`. */
-    readonly submit: Goals["submit"];
+    readonly submit: Session["submit"];
     /**
      * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
      * `concurrency`, so agents that ask each other cannot block each other.

@@ -428,7 +428,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ...["set", "remove", "secret", "changes", "key"].map(
           (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,
         ),
-        ...["list", "show", "status", "of-task", "cancel", "retry"].map(
+        ...["list", "show", "status", "of-task", "cancel", "retry", "totals"].map(
           (verb) => `pub cotal.main.ep.one.delivery.request-${verb}.<me>.*`,
         ),
         "pub cotal.main.ep.one.a2a.status.<me>.*",
