@@ -98,9 +98,13 @@ function fullName(command: Command): string {
   return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
 }
 
+/** A surplus argument, or the value of an unknown option, can be a secret that belongs on standard input. */
+const withoutValues = (message: string): string =>
+  message.replace(/(?<=^too many arguments.* but got \d+): .*/, ".").replace(/(?<=^unknown option '--[^=']*)=.*'/, "'");
+
 function toUsageError({ code, message }: CommanderError, command: Command): UsageError {
   const text =
-    code === "commander.help" ? "no command was given" : message.replace(/^error: /, "").replaceAll("\n", " ");
+    code === "commander.help" ? "no command was given" : withoutValues(message.replace(/^error: /, "").replaceAll("\n", " "));
   const name = fullName(command);
   if (code !== "commander.missingArgument") {
     const help = command.parent === null ? "cotal --help, or cotal COMMAND --help" : `${name} --help`;

@@ -2,7 +2,6 @@
 import { ownUsers } from "../profiles/self-minted-credential.ts";
 import type { Config } from "./process/config.ts";
 import { type Context, runDaemon } from "./process/lifecycle.ts";
-import type { Fields } from "./process/log.ts";
 import { spacesFolder, spacesWithKeys } from "../identity/keys/daemon-folder.ts";
 import type { DaemonName } from "../identity/keys/daemons.ts";
 import type { DaemonValues } from "./config.ts";
@@ -14,6 +13,11 @@ import { violationTelemetry } from "./violations.ts";
 import { addedSpaces } from "../identity/keys/added-spaces.ts";
 import { isClosed } from "../identity/keys/closed-spaces.ts";
 import type { Metrics } from "./process/metrics.ts";
+import { ErrorCode } from "../core/contract/errors.ts";
+import { type Fields, limitedWarning } from "./process/log.ts";
+
+/** The other errors are answers to what the caller has asked, such as `not-found`. */
+const OWN_FAULTS: ReadonlySet<string> = new Set([ErrorCode.Internal, ErrorCode.Unavailable, ErrorCode.DeadlineExceeded]);
 
 /** `summary` is logged once the space is being served. */
 export type OpenedSpace = { readonly summary: Fields };
@@ -45,9 +49,11 @@ export async function runSpaceDaemon<Values extends DaemonValues>(
       onClosed: context.metrics.removeGaugesOf,
       open: async (hooks) => {
         const log = context.log.child({ space: hooks.space });
+        const warnOfFailure = limitedWarning(log, "A command has failed");
         const onServed: ScopeOptions["onServed"] = (event) => {
           count(hooks.space, event);
-          log.debug("Served a request", event);
+          if (OWN_FAULTS.has(event.result)) warnOfFailure(event);
+          else log.debug("Served a request", event);
         };
         const onViolation = violations(hooks.space, log);
         const { registered: onRegistered, remove } = addRegistrationCheck(context.health, hooks.space);

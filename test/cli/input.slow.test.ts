@@ -17,6 +17,15 @@ beforeAll(async () => {
 });
 afterAll(() => space.stop());
 
+test.each(["https://hooks.example.com/SECRET", "--url=https://hooks.example.com/SECRET"])(
+  "a secret in a wrong argument, as in %s, is not printed",
+  async (argument) => {
+    const { code, err } = await space.run("notify", "set", argument);
+    expect([code, err]).toEqual([2, expect.stringMatching(/too many arguments|unknown option '--url'/)]);
+    expect(err).not.toContain("SECRET");
+  },
+);
+
 const run = (...args: string[]) => space.run(...args, "--creds", creds);
 const history = async (channel: string) => textsOf((await run("history", channel, "--json")).items());
 

@@ -124,6 +124,10 @@ test("a segment is removed once none of its messages is left", async () => {
   await index.keepUp();
   expect(await segmentEnds()).toEqual([2 * SEGMENT.messages, 3 * SEGMENT.messages]);
   expect(await seqsOf(newIndex(readers.rows), "wanted")).toEqual([seq]);
+
+  await api(nc, `STREAM.PURGE.${STREAM}`);
+  await index.removeEmptySegments();
+  expect(await segmentEnds()).toEqual([]);
 });
 
 test("if no consumer can be created, the error is reported and the messages are read one by one", async () => {

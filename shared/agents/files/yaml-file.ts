@@ -27,7 +27,11 @@ const PASTED_TEXT = [
   [/\p{Cc}\[[\d;]*m/u, "a terminal's colour codes"],
 ] as const;
 const MAX_ALIASES = 200;
+/** A list adds one node to a path, and a map two. So this allows at least 32 levels. */
+const MAX_PATH_LENGTH = 65;
 const FIX_HINT = "correct the file and try again";
+
+const nestedTooDeeply = (file: string): Error => badRequest(`${file}: invalid YAML: it is nested too deeply`, FIX_HINT);
 
 /** Throws `bad-request` unless the text is one YAML map. */
 export function parseYamlFile(text: string, file: string): YamlFile {
@@ -36,6 +40,7 @@ export function parseYamlFile(text: string, file: string): YamlFile {
   const at = (offset: number): string => `${file}:${lines.linePos(offset).line}`;
   const document = parseSyntax(text, file, lines);
   const [syntax] = document.errors;
+  if (syntax?.code === "RESOURCE_EXHAUSTION") throw nestedTooDeeply(file);
   if (syntax !== undefined) {
     const line = text.split("\n")[lines.linePos(syntax.pos[0]).line - 1];
     const pasted = PASTED_TEXT.find(([pattern]) => pattern.test(line ?? ""));
@@ -72,7 +77,7 @@ function parseSyntax(text: string, file: string, lines: LineCounter): Document {
   try {
     return parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
   } catch (thrown) {
-    if (thrown instanceof RangeError) throw badRequest(`${file}: invalid YAML: it is nested too deeply`, FIX_HINT);
+    if (thrown instanceof RangeError) throw nestedTooDeeply(file);
     throw thrown;
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
@@ -83,12 +88,16 @@ function parseSyntax(text: string, file: string, lines: LineCounter): Document {
 function toValue(document: Document, file: string): unknown {
   try {
     visit(document, {
+      Collection: (_, _node, path) => {
+        if (path.length > MAX_PATH_LENGTH) throw new RangeError();
+      },
       Scalar: (_, node) => {
         if (typeof node.value === "number" || typeof node.value === "boolean") node.value = node.source;
       },
     });
     return document.toJS({ maxAliasCount: MAX_ALIASES });
   } catch (thrown) {
+    if (thrown instanceof RangeError) throw nestedTooDeeply(file);
     throw badRequest(`${file}: invalid YAML: ${toCotalError(thrown).message}`, "quote values that start with *");
   }
 }

@@ -101,6 +101,13 @@ describe("persona files", () => {
 });
 
 describe("team files", () => {
+  test.each([100, 1000, 3000, 20_000])("a value that is nested %i levels deep is refused with that cause", (depth) => {
+    for (const value of ["[".repeat(depth) + "]".repeat(depth), `\n      ${"- ".repeat(depth)}x`]) {
+      const { message } = refusal(() => team(`agents:\n  ada:\n    agent: scripted\n    launchOptions: ${value}`));
+      expect(message).toMatch(/nested too deeply/);
+    }
+  });
+
   save(".cotal/agents/coder.md", "---\nagent: gemini\nsubscribe: general\n---\nWrite code.\n");
 
   test("combines persona files, overrides and channels", () => {

@@ -28,7 +28,7 @@ export type OpenTurn = {
   readonly print: (text: string) => void;
   readonly fail: (message: string) => void;
   /** Resolves with the kind of the selected option, or "cancelled". */
-  readonly askPermission: (toolCall: object) => Promise<string>;
+  readonly askPermission: (toolCall: object, onlyKind?: string) => Promise<string>;
 };
 
 /** A message for the running turn, which the test answers with an outcome such as `injected`. */
@@ -121,8 +121,9 @@ async function playAgent(
             update,
             print: (text) => void socket.write(text),
             fail: (message) => reject(new Error(message)),
-            askPermission: async (toolCall) => {
-              const params = { sessionId, options, toolCall: { toolCallId: "1", ...toolCall } };
+            askPermission: async (toolCall, onlyKind) => {
+              const offered = options.filter(({ kind }) => kind === (onlyKind ?? kind));
+              const params = { sessionId, options: offered, toolCall: { toolCallId: "1", ...toolCall } };
               const answer = await peer.request<{ outcome: { optionId?: string } }>(
                 "session/request_permission",
                 params,

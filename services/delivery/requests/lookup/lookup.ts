@@ -24,6 +24,7 @@ export type Lookup = {
 };
 
 const INTERVAL_MS = pollInterval(15_000);
+const REMOVAL_INTERVAL_MS = 600_000;
 
 /** `actor` is the sender of a request or a task, or either party of a message. */
 export const lookupKey = {
@@ -107,5 +108,8 @@ export function keepIndexing(
   void repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
     isUsed ||= (await hasRow("request")) || (await hasRow("a2atask"));
     if (isUsed) for (const index of [lookup.messages, lookup.requests, lookup.tasks]) await index.keepUp();
+  });
+  void repeat({ delay: REMOVAL_INTERVAL_MS, signal, onError }, async () => {
+    for (const index of [lookup.messages, lookup.requests, lookup.tasks]) await index.removeEmptySegments();
   });
 }

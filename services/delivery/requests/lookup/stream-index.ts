@@ -90,6 +90,11 @@ export class StreamIndex<T> {
     if (Math.abs(lastSeq - position.seq) >= MIN_UNREAD) await this.#catchUp();
   }
 
+  /** Storing a segment does this too, but a quiet space stores none, and would keep the hashes of erased messages. */
+  removeEmptySegments(): Promise<void> {
+    return this.#segments.removeEmpty();
+  }
+
   async #candidates(hashes: ReadonlySet<number>): Promise<Set<number>> {
     const tail = await this.#catchUp();
     const seqs = new Set(seqsIn(tail, hashes));

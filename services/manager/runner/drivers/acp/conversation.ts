@@ -12,6 +12,7 @@ import {
   type SessionConfigOption,
 } from "@agentclientprotocol/sdk";
 import type { PromptFormat } from "../../../../../shared/agents/files/persona.ts";
+import { ErrorCode, notExecuted } from "../../../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../../context.ts";
 import { cannotLimitReading, isRestricted, mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
@@ -89,6 +90,7 @@ export async function initialize(
   const {
     agentCapabilities,
     agentInfo,
+    protocolVersion,
     _meta: meta,
   } = await agent.request("initialize", {
     protocolVersion: PROTOCOL_VERSION,
@@ -97,6 +99,10 @@ export async function initialize(
       ...(launch.persona.questionTool === true && { elicitation: { form: {} } }),
     },
   });
+  if ((protocolVersion ?? PROTOCOL_VERSION) !== PROTOCOL_VERSION) {
+    const message = `its program speaks version ${protocolVersion} of ACP, but Cotal speaks version ${PROTOCOL_VERSION}`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "install a release of the program that speaks Cotal's");
+  }
   const { resume, close } = agentCapabilities?.sessionCapabilities ?? {};
   const prepare = async (sessionId: string, opened: Opened): Promise<string> => {
     await selectMode(context, agent, sessionId, opened);

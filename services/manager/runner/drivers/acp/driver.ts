@@ -2,7 +2,6 @@
 import { Readable, Writable, pipeline } from "node:stream";
 import {
   type RequestPermissionRequest,
-  type RequestPermissionResponse,
   type SessionNotification,
   client,
   ndJsonStream,
@@ -24,6 +23,7 @@ import { expandsOf } from "../../prompts/prompt-format.ts";
 import { hasSeveralConversations, initialize, storedConversation } from "./conversation.ts";
 import { questionsInForm } from "./elicitation.ts";
 import { messagesOnly } from "./output.ts";
+import { selectOption } from "./permission-option.ts";
 import type { AcpProgram } from "./program.ts";
 import { type AcpConversation, driveConversation } from "./prompts.ts";
 import { ThreadConversations } from "./threads.ts";
@@ -75,7 +75,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       (params: unknown) => ModelStop.safeParse(params).data,
       ({ params }) => params && conversationOf?.(params.sessionId).noteStop(params),
     )
-    .onRequest("session/request_permission", async ({ params }) => selectOption(params, await decide(params)))
+    .onRequest("session/request_permission", async ({ params }) => selectOption(context, params, await decide(params)))
     .onRequest("elicitation/create", ({ params }) => {
       const endsTurn = conversationOf?.(at(params, "sessionId")).ask(questionsInForm(params)) === true;
       return { action: endsTurn ? "cancel" : "decline" };
@@ -150,14 +150,5 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     sharesServers: conversations.sharesServers(),
     forThread: (thread) => threads.use(thread),
     closeThread: (thread) => threads.closeIfIdle(thread),
-  };
-}
-
-/** Never selects an "always" option, which the agent might save in the user's settings. */
-function selectOption({ options }: RequestPermissionRequest, allow: boolean | undefined): RequestPermissionResponse {
-  const option =
-    allow === undefined ? undefined : options.find(({ kind }) => kind === (allow ? "allow_once" : "reject_once"));
-  return {
-    outcome: option === undefined ? { outcome: "cancelled" } : { outcome: "selected", optionId: option.optionId },
   };
 }
