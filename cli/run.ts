@@ -104,7 +104,9 @@ const withoutValues = (message: string): string =>
 
 function toUsageError({ code, message }: CommanderError, command: Command): UsageError {
   const text =
-    code === "commander.help" ? "no command was given" : withoutValues(message.replace(/^error: /, "").replaceAll("\n", " "));
+    code === "commander.help"
+      ? "no command was given"
+      : withoutValues(message.replace(/^error: /, "").replaceAll("\n", " "));
   const name = fullName(command);
   if (code !== "commander.missingArgument") {
     const help = command.parent === null ? "cotal --help, or cotal COMMAND --help" : `${name} --help`;

@@ -14,10 +14,15 @@ import { addedSpaces } from "../identity/keys/added-spaces.ts";
 import { isClosed } from "../identity/keys/closed-spaces.ts";
 import type { Metrics } from "./process/metrics.ts";
 import { ErrorCode } from "../core/contract/errors.ts";
-import { type Fields, limitedWarning } from "./process/log.ts";
+import type { Fields } from "./process/log.ts";
+import { limitedWarning } from "./process/rate-limited-log.ts";
 
 /** The other errors are answers to what the caller has asked, such as `not-found`. */
-const OWN_FAULTS: ReadonlySet<string> = new Set([ErrorCode.Internal, ErrorCode.Unavailable, ErrorCode.DeadlineExceeded]);
+const OWN_FAULTS: ReadonlySet<string> = new Set([
+  ErrorCode.Internal,
+  ErrorCode.Unavailable,
+  ErrorCode.DeadlineExceeded,
+]);
 
 /** `summary` is logged once the space is being served. */
 export type OpenedSpace = { readonly summary: Fields };

@@ -96,8 +96,7 @@ export type { SpaceSettings } from "../core/contract/space-settings.ts";
 export { DEFAULT_LIMITS, type Limits } from "../messaging/client/limits.ts";
 export type {
   FileToSend,
-  ActiveRequest,
-  ActiveRequestHandler,
+  RequestInProgress,
   IncomingRequest,
   RequestAnswer,
   RequestHandler,
@@ -107,6 +106,7 @@ export type {
   ServeOptions,
 } from "../requests/client/types.ts";
 export type { MadeFor } from "../endpoints/contract/wire/made-for.ts";
+export type { ActiveRequest, ActiveRequestHandler } from "./session/types.ts";
 export type { Requester } from "../requests/contract/requester.ts";
 export type { ReceivedMessage, RequestWork } from "../requests/client/work.ts";
 export type { TextChange } from "../requests/client/drafts.ts";

@@ -7,7 +7,7 @@ import { retry } from "../../core/async/retry.ts";
 import { badRequest, isUnreachable } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
-import type { Session } from "../../sdk/session/types.ts";
+import type { ActiveRequest, ActiveRequestHandler, Session } from "../../sdk/session/types.ts";
 import { AUTOMATIC_PART, type Part, text } from "../../messaging/contract/parts.ts";
 import { dataIn, filesIn } from "../contract/status.ts";
 import { REPLY_PART, type ReplyPart, requestIdOf } from "../contract/requests.ts";
@@ -17,7 +17,7 @@ import type { InboxItem } from "../../messaging/client/inbox/item.ts";
 import { type CountWaiting, askFor } from "./ask-for.ts";
 import { uploadAll } from "./files.ts";
 import { handBack } from "./hand-back.ts";
-import type { ActiveRequest, ActiveRequestHandler, RequestAnswer, ServeOptions } from "./types.ts";
+import type { RequestAnswer, ServeOptions } from "./types.ts";
 import { type OwnWork, termsOf } from "./work.ts";
 import { traceOf } from "../../endpoints/contract/wire/envelope.ts";
 

@@ -13,7 +13,6 @@ import type { TextChange } from "./drafts.ts";
 import type { ReceivedMessage, RequestWork } from "./work.ts";
 import type { MadeFor } from "../../endpoints/contract/wire/made-for.ts";
 import type { EndpointClient } from "../../endpoints/client/endpoint-client.ts";
-import type { Session } from "../../sdk/session/types.ts";
 
 /** A file to send with a request or an answer. */
 export type FileToSend = {
@@ -99,13 +98,11 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
     readonly tracestate?: string | undefined;
   };
 
-/** What the callback of `session.onRequest` gets. */
-export type ActiveRequest = IncomingRequest &
+/** A request, and what its handler can do for it. */
+export type RequestInProgress = IncomingRequest &
   Pick<RequestWork, "requester" | "madeFor"> & {
     /** Like `session.endpoints.call`, but the service gets this request's requester and trace. */
     readonly call: EndpointClient["call"];
-    /** The same for `session.submit`. */
-    readonly submit: Session["submit"];
     /**
      * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
      * `concurrency`, so agents that ask each other cannot block each other.
@@ -131,9 +128,6 @@ export type RequestAnswer = {
   /** What your model has used, without the requests that you made. It is added to the `usage` of the result. */
   readonly usage?: Usage;
 };
-
-/** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */
-export type ActiveRequestHandler = (request: ActiveRequest) => ReturnType<RequestHandler>;
 
 /** A callback of `session.onRequest` that asks no peers. */
 export type RequestHandler = (request: IncomingRequest) => Promise<RequestAnswer | string> | RequestAnswer | string;

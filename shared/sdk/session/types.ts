@@ -24,7 +24,8 @@ import type { PullState } from "../../messaging/client/inbox/pull.ts";
 import type { Reach } from "../../messaging/client/channels/reach.ts";
 import type { RosterChange, RosterWatch } from "../../messaging/client/presence/roster.ts";
 import type {
-  ActiveRequestHandler,
+  RequestHandler,
+  RequestInProgress,
   RequestOptions,
   Requests,
   SentRequest,
@@ -106,6 +107,15 @@ export type HistoryOptions = {
 
 /** A session's identity. */
 export type Me = Omit<Identity, "authenticator" | "credentialProvider" | "connectionName" | "grantedRole">;
+
+/** What the callback of `session.onRequest` gets. */
+export type ActiveRequest = RequestInProgress & {
+  /** Like `session.submit`, but the service gets this request's requester and trace. */
+  readonly submit: Goals["submit"];
+};
+
+/** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */
+export type ActiveRequestHandler = (request: ActiveRequest) => ReturnType<RequestHandler>;
 
 /** A connection to a space as one actor. Create it with `connect`. */
 export type Session = {

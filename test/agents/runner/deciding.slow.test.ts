@@ -214,14 +214,23 @@ test("the log has text while it is written, plans, diffs and bounded output, wit
 
 test("a program that can only allow always gets that only if the persona allows everything", async () => {
   const lenient = await runners.start("lenient", { permissions: "allow" });
-  expect(await (await workflowTurn(lenient)).askPermission(run("ls"), "allow_always")).toBe("allow_always");
+  const answerAt = async (of: TestAgent) => {
+    const turn = await workflowTurn(of);
+    const kind = await turn.askPermission(run("ls"), "allow_always");
+    turn.end();
+    await turn.result;
+    return kind;
+  };
+  expect(await answerAt(lenient)).toBe("allow_always");
   const ruled = await runners.start("ruled", { permissionRules: [{ decision: "allow", command: "ls" }] });
-  expect(await (await workflowTurn(ruled)).askPermission(run("ls"), "allow_always")).toBe("cancelled");
+  expect(await answerAt(ruled)).toBe("cancelled");
   await expect.poll(ruled.log).toContain("cannot allow it just once");
 });
 
 test("a program that speaks another version of ACP does not start, and says so", async () => {
   const program = `process.stdin.on("data", (line) =>
     console.log(JSON.stringify({ jsonrpc: "2.0", id: JSON.parse(line).id, result: { protocolVersion: 2 } })))`;
-  await expect(runners.start("newer", { command: [process.execPath, "-e", program] })).rejects.toThrow("version 2 of ACP");
+  await expect(runners.start("newer", { command: [process.execPath, "-e", program] })).rejects.toThrow(
+    "version 2 of ACP",
+  );
 });

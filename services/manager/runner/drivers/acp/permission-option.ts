@@ -8,10 +8,12 @@ export function selectOption(
   { options }: RequestPermissionRequest,
   allow: boolean | undefined,
 ): RequestPermissionResponse {
-  const allowsAll = persona.permissions === "allow" && (persona.permissionRules ?? []).every(({ decision }) => decision === "allow");
+  const allowsAll =
+    persona.permissions === "allow" && (persona.permissionRules ?? []).every(({ decision }) => decision === "allow");
   const kinds = allow === true ? ["allow_once", ...(allowsAll ? ["allow_always"] : [])] : ["reject_once"];
   const [option] = allow === undefined ? [] : kinds.flatMap((wanted) => options.filter(({ kind }) => kind === wanted));
   if (option !== undefined) return { outcome: { outcome: "selected", optionId: option.optionId } };
-  if (allow === true) transcript.add("runner", "Cancelled an allowed call, because its program cannot allow it just once");
+  if (allow === true)
+    transcript.add("runner", "Cancelled an allowed call, because its program cannot allow it just once");
   return { outcome: { outcome: "cancelled" } };
 }
