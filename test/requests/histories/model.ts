@@ -27,6 +27,7 @@ export type Holder = {
 export type Visit = {
   readonly holder: Holder;
   readonly order: number;
+  readonly at: number;
   readonly earlier: readonly Item[];
   isHanging: boolean;
   answer?: string;
@@ -165,7 +166,7 @@ export class Model {
   addVisit(item: Item, holder: Holder, conversation: string | Item[] | undefined): Visit {
     const earlier = Array.isArray(conversation) ? conversation : (this.#conversations.get(conversation) ?? []);
     if (typeof conversation === "string") this.#conversations.set(conversation, [...earlier, item]);
-    const visit = { holder, order: this.tick(), earlier, isHanging: false };
+    const visit = { holder, order: this.tick(), at: Date.now(), earlier, isHanging: false };
     item.visits.push(visit);
     return visit;
   }

@@ -65,6 +65,7 @@ export async function startHistorySpace(version: HistoryVersion) {
   const erase = (...target: string[]) => operate("task", "erase", ...target, "--yes");
   let kills = 0;
   let modelAgentKills = 0;
+  let brokerReturnedAt = 0;
   const restart = async (name: "delivery" | "broker") => {
     // Without the broker, no call gets through until every daemon has its connections and leases again.
     kills += name === "broker" ? 2 : 1;
@@ -72,7 +73,9 @@ export async function startHistorySpace(version: HistoryVersion) {
     if (killed > 0) process.kill(killed, "SIGKILL");
     const isBack = async () =>
       ![0, killed].includes(recordedPid(state, name)) && (await run("task", "limits")).code === 0;
+    if (name === "broker") brokerReturnedAt = Infinity;
     while (!(await isBack())) await sleep(200);
+    if (name === "broker") brokerReturnedAt = Date.now();
   };
   const doctor = async (): Promise<string[]> => {
     for (;;) {
@@ -103,6 +106,7 @@ export async function startHistorySpace(version: HistoryVersion) {
     restartDelivery: shareNextRun(() => restart("delivery")),
     crashBroker: shareNextRun(() => restart("broker")),
     countKills: () => kills,
+    wasBrokerDownSince: (time: number) => brokerReturnedAt >= time,
     /** The model agents of all histories share a process, and a third crash gives a request up. */
     mayKillModelAgents: () => (modelAgentKills += 1) <= 2,
     hasKilledModelAgents: () => modelAgentKills > 0,
