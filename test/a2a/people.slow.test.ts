@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Client, StreamableHTTPClientTransport, UnauthorizedError } from "@modelcontextprotocol/client";
 import { SignJWT, importJWK } from "jose";
 import OpenAI from "openai";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { followPages } from "../support/identity/browsing.ts";
@@ -21,6 +21,8 @@ let url: string;
 let audience: string;
 
 beforeAll(async () => {
+  // As under Compose, so that a run with COTAL_TEST_PEOPLE=3000 shows whether they fit there.
+  vi.stubEnv("GOGC", "100").stubEnv("GOMEMLIMIT", "900MiB");
   const getResourceServerInfo = () => ({ scope: "ask", accessTokenFormat: "jwt" });
   const features = { resourceIndicators: { enabled: true, getResourceServerInfo } };
   [space, provider] = await Promise.all([

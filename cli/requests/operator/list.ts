@@ -113,7 +113,8 @@ function tableOf(requests: readonly RequestEntry[], now: number, names: Names): 
     const took = endedAt === undefined ? "-" : formatSpan(endedAt - createdAt);
     const to = recipientOf(request, nameOf);
     const requester = otherRequester(request, nameOf);
-    const from = requester === undefined ? nameOf(sender) : `${nameOf(sender)} for ${oneLine(requester)}`;
+    const forwarder = requester === undefined || request.requester === sender ? "" : `${nameOf(sender)} for `;
+    const from = forwarder + oneLine(requester ?? nameOf(sender));
     return [id, state, from, to, ago(now, createdAt), took, oneLine(noteOf(request))];
   });
   return [...tableWithHeader(HEADER, rows), ...footer];

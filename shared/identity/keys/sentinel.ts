@@ -7,17 +7,14 @@
  *
  * It sets no limits, because the broker would apply them while waiting for the callout and close the connection with a
  * subscription error.
+ *
+ * The shared one has no expiry, since bearer tokens expire instead. nats-server starts a timer for a sentinel's expiry and
+ * never stops it, which would keep each closed connection in its memory until then, with about 130 KB of permissions.
  */
 import { ACCOUNT_NKEY } from "../../core/contract/grammar.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import type { SigningKey } from "../../core/keys/keys.ts";
 import { signedJwt, verifiedClaims } from "../../core/keys/nats-jwt.ts";
-
-/**
- * Ten years. Expiry would lock everyone out without adding security, since bearer tokens expire instead. To replace the
- * sentinel, distribute a new one.
- */
-export const SENTINEL_LIFE_SECONDS = 10 * 366 * 86_400;
 
 export type SentinelRequest = {
   /** Identity key of the auth account. */
@@ -40,7 +37,7 @@ export function sentinelUser({ account, signer, userKey, nowSeconds, holder }: S
       sub: userKey,
       name: "sentinel",
       iat: nowSeconds,
-      exp: holder?.expires ?? nowSeconds + SENTINEL_LIFE_SECONDS,
+      ...(holder !== undefined && { exp: holder.expires }),
       nats: {
         pub: { deny: [">"] },
         sub: { deny: [">"] },

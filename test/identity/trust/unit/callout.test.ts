@@ -15,7 +15,7 @@ import {
 } from "../../../../services/auth/edge/callout-messages.ts";
 import { keyFromSeed, newKey } from "../../../../shared/core/keys/keys.ts";
 import { type Claims, signedJwt } from "../../../../shared/core/keys/nats-jwt.ts";
-import { SENTINEL_LIFE_SECONDS, sentinelUser } from "../../../../shared/identity/keys/sentinel.ts";
+import { sentinelUser } from "../../../../shared/identity/keys/sentinel.ts";
 import { newCurveKey } from "../../../../shared/core/keys/xkey.ts";
 import { nearMiss, nearMissText } from "../../../support/random/near-miss.ts";
 import { refusal } from "../../../support/refusal.ts";
@@ -283,10 +283,10 @@ describe("a response", () => {
   });
 });
 
-test("the sentinel denies everything, needs no seed, and lives for ten years", () => {
+test("the sentinel denies everything, needs no seed, and has no expiry for which the broker would keep closed connections", () => {
   const userKey = newKey("user").publicKey;
   const sentinel = decode(sentinelUser({ account: account.publicKey, signer, userKey, nowSeconds: NOW }));
-  expect([sentinel.sub, sentinel.iss, sentinel.exp]).toEqual([userKey, signer.publicKey, NOW + SENTINEL_LIFE_SECONDS]);
+  expect([sentinel.sub, sentinel.iss, sentinel.exp]).toEqual([userKey, signer.publicKey, undefined]);
   expect(sentinel.nats).toMatchObject({
     pub: { deny: [">"] },
     sub: { deny: [">"] },
@@ -294,5 +294,4 @@ test("the sentinel denies everything, needs no seed, and lives for ten years", (
     issuer_account: account.publicKey,
     type: "user",
   });
-  expect(SENTINEL_LIFE_SECONDS).toBeGreaterThanOrEqual(10 * 365 * 86_400);
 });
