@@ -47,9 +47,11 @@ export function agentTable(agents: readonly AgentInfo[], showOwners: boolean): s
 
 /** Returns the agent's complete `detail`, or how it ended. A table column would push it off the screen. */
 export function detailLines(out: Output, agent: AgentInfo, name = agent.name): string[] {
-  const detail = agent.detail ?? describeEnd(agent);
+  const pause = agent.pendingPause && `${agent.pendingPause}; it finishes its turn first`;
+  const warnings = [pause, agent.detail].filter(Boolean).join("; ");
+  const detail = warnings || describeEnd(agent);
   if (detail === undefined) return [];
-  return [out.style(agent.detail === undefined ? "dim" : "yellow", `${name}: ${indented(detail, 2)}`)];
+  return [out.style(warnings === "" ? "dim" : "yellow", `${name}: ${indented(detail, 2)}`)];
 }
 
 function describeEnd({ ended, owner }: AgentInfo): string | undefined {

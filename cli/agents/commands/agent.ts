@@ -24,6 +24,8 @@ export function registerAgent(program: Command): void {
       const requested = invocation.options.fresh === true ? "restart-fresh" : action;
       const agent = await withAgents(invocation, (agents) => agents.control(name, requested));
       invocation.out.item(agentItem(agent), `${done} ${agent.name}.`);
+      if (action === "pause" && (agent.state === "working" || agent.state === "waiting"))
+        invocation.out.note(`A running turn is finished first. To cancel it, run: cotal agent interrupt ${agent.name}`);
     });
   }
   const update = group

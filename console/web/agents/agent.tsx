@@ -8,9 +8,10 @@ import { useAction, useQuery } from "../data/live.ts";
 import { pathOf, useParam } from "../data/router.ts";
 import { stepPath } from "../runs/links.ts";
 import { useSteps } from "../runs/steps.ts";
-import { Badge, Empty, Facts, Header, Loaded, Problem } from "../ui/elements.tsx";
+import { Empty, Facts, Header, Loaded, Problem } from "../ui/elements.tsx";
 import { capitalise, clock, money, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
+import { AgentBadges, canResume, explainState } from "./state.tsx";
 import { Transcript } from "./transcript.tsx";
 
 export function AgentView({ name, me }: { name: string; me: Me }): VNode {
@@ -43,7 +44,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
   const action = useAction();
   const id = `${owner}.${agent.actor ?? name}`;
   const activity = useQuery("peers", {}, ["peers"]).data?.find((peer) => peer.id === id)?.activity;
-  const controls: ControlAction[] = ["interrupt", state === "paused" ? "resume" : "pause", "restart"];
+  const controls: ControlAction[] = ["interrupt", canResume(agent) ? "resume" : "pause", "restart"];
   const facts = {
     Run: run && <a href={pathOf("runs", run)}>{run}</a>,
     [step?.state === "pending" ? "Step" : "Last step"]: run && step && (
@@ -67,7 +68,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
         title={name}
         detail={
           <>
-            <Badge state={state} /> {ended?.reason ?? agent.detail ?? activity}
+            <AgentBadges agent={agent} /> {explainState(agent) ?? activity}
           </>
         }
       >

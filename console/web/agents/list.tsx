@@ -8,6 +8,7 @@ import { navigate, pathOf, useParam } from "../data/router.ts";
 import { Badge, Choices, Empty, Header, Loaded, Problem, Search, Table } from "../ui/elements.tsx";
 import { clock } from "../ui/format.ts";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
+import { AgentBadges, explainState } from "./state.tsx";
 
 /** How many working agents show their latest transcript line. Each one costs a request. */
 const MAX_FOLLOWED = 10;
@@ -87,9 +88,9 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
         )}
       </td>
       <td>
-        <Badge state={agent.state} />
+        <AgentBadges agent={agent} />
       </td>
-      <td class="wide">{agent.ended?.reason ?? agent.detail ?? activity}</td>
+      <td class="wide">{explainState(agent) ?? activity}</td>
       <td>{agent.sandbox === undefined ? agent.agent : `${agent.agent} (sandboxed)`}</td>
       <td>{agent.turns}</td>
       <td>{agent.restarts}</td>

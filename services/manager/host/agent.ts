@@ -120,6 +120,7 @@ export class Agent {
       state: this.#state(),
       serving: isServing(this.record, this.readyRunner?.status()),
       drainsUntil: end === undefined ? drain?.until : undefined,
+      pendingPause: this.#pendingPause(),
       detail:
         this.problem ??
         failedStarts?.cause ??
@@ -158,6 +159,11 @@ export class Agent {
       worktree: worktree && { name: worktree.name, branch: worktree.branch, path: worktree.path },
       ended: end && { at: end.at, by: end.by, reason: end.reason },
     };
+  }
+
+  #pendingPause(): string | undefined {
+    const state = this.#state();
+    return state === "working" || state === "waiting" ? this.readyRunner?.status().pause : undefined;
   }
 
   #drainDetail(): string | undefined {

@@ -9,7 +9,7 @@ export function isServing(record: AgentRecord, status: RunnerStatus | undefined)
   if (end !== undefined || drain !== undefined) return false;
   // Work ends a standby, but a request in a role's queue does not.
   if (standby === "on") return persona.role === undefined && suspension === undefined;
-  if (status === undefined || status.state === "stopped") return false;
+  if (status === undefined || status.state === "stopped" || status.pause !== undefined) return false;
   // There is a `reason` during a pause, an outage, a retry, and a terminal's question.
   if (persona.agent !== "program") return status.state !== "paused" && status.reason === undefined;
   if (status.programSession === undefined) return undefined;

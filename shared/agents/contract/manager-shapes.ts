@@ -107,6 +107,8 @@ export const AgentInfo = z.object({
   serving: unlisted(z.boolean()),
   /** Present while it is `stopping` because it is being drained: the latest time at which it ends. */
   drainsUntil: unlisted(count),
+  /** Present while it has been paused, but is still finishing a turn: the reason, such as `paused by cli`. */
+  pendingPause: unlisted(z.string()),
   /** Explains the state, or warns of a problem. */
   detail: z.string().optional(),
   persona: id,

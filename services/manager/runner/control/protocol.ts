@@ -164,6 +164,8 @@ export type RunnerStatus = {
   readonly state: "starting" | "idle" | "working" | "waiting" | "paused" | "stopped";
   /** Why the agent is paused. */
   readonly reason?: string | undefined;
+  /** The reason of a pause that someone has asked for. Unlike `reason`, it is also set while a turn is still running. */
+  readonly pause?: string | undefined;
   readonly warning?: string | undefined;
   readonly longToolCall?: LongToolCall | undefined;
   /** How often each event has happened since this runner started, for the manager's metrics. */

@@ -46,6 +46,7 @@ export class Scheduler {
     this.running = new RunningTurns(context, driver, () => this.#advance());
     this.#delays = new Delays(context, (input) => this.#isHeld(input) || !this.#isFree(input));
     this.#postponed = new Postponements(context, () => this.#advance());
+    context.status.set({ pause: context.store.state.paused });
     context.stopping.addEventListener("abort", () => {
       clearTimeout(this.#timer);
       clearTimeout(this.#stopExpected);
@@ -81,16 +82,18 @@ export class Scheduler {
   pause(reason: string | undefined): void {
     this.#context.store.state.paused = reason;
     this.#context.store.save();
+    this.#context.status.set({ pause: reason });
     this.#advance();
   }
 
   /** Also retries a failed turn at once, releases held exchanges, and resets the usage if it has reached a limit. */
   resume(): void {
-    const { store, launch, exchanges } = this.#context;
+    const { store, launch, exchanges, status } = this.#context;
     exchanges.release();
     if (reachedLimit(launch.persona, store.state, Date.now())) Object.assign(store.state, { turns: [], tokens: [] });
     store.state.paused = undefined;
     store.save();
+    status.set({ pause: undefined });
     this.#delays.retry = undefined;
     this.#postponed.clear();
     this.#delays.usage.end();
