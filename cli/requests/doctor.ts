@@ -17,6 +17,7 @@ const DEADLINE = { deadlineMs: 8000 };
 const NEARLY_FULL = 0.9;
 const WAITING_ADVICE =
   "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --status waiting shows the requests";
+const NO_HOLDER_ADVICE = "start an agent with that role, with cotal team up or cotal spawn, or correct the senders";
 const HELD_ADVICE =
   "the role's limits for each caller hold them back; see them, or raise the hourly one, with cotal task limits";
 
@@ -68,6 +69,12 @@ function healthFindings({ subjects, omitted }: RequestHealth): Finding[] {
 }
 
 export function findingOf(subject: SubjectHealth, problem: string): Finding {
+  const finding = describeProblem(subject, problem);
+  if (subject.hasNoHolder !== true) return finding;
+  return warning(`${finding.message}, and nobody has that role`, NO_HOLDER_ADVICE);
+}
+
+function describeProblem(subject: SubjectHealth, problem: string): Finding {
   const { deciding, answerTimes, waiting, oldestWaitingMs, held, stalled } = subject;
   const recipient = describeSubject(subject);
   if (problem === "stuck" || problem === "backlog") {
@@ -88,13 +95,18 @@ export function findingOf(subject: SubjectHealth, problem: string): Finding {
     );
   }
   if (problem !== "failing") return warning(`${recipient} has the problem "${problem}"`, "upgrade the CLI");
+  const fate = deciding.unserved === undefined ? "have failed or expired" : "have failed or found no agent";
   return warning(
-    `${deciding.failed} of the latest ${deciding.count} requests to ${recipient} have failed or expired`,
+    `${deciding.failed} of the latest ${deciding.count} requests to ${recipient} ${fate}`,
     subject.kind === "publication"
       ? "find what it publishes with cotal agent published, and see why with cotal task list or cotal run list"
-      : `see why with cotal task list --status failed,expired${listFilter(subject)}`,
+      : `see why with cotal task list --status ${failedStates(subject)}${listFilter(subject)}`,
   );
 }
+
+/** The states of the requests that count as failed, separated by commas. */
+export const failedStates = ({ deciding }: SubjectHealth): string =>
+  deciding.unserved === undefined ? "failed,expired" : "failed,expired,cancelled";
 
 const listFilter = ({ kind, name }: SubjectHealth): string => (kind === "other" ? "" : ` --${kind} ${name}`);
 

@@ -18,6 +18,8 @@ export const RequestEnd = z.looseObject({
   /** The sequence of the direct message that ended the request. */
   replySeq: z.int().optional(),
   reason: z.string().optional(),
+  /** Set if it was cancelled while no agent of its role could take it. It then counts as a failure of that role. */
+  wasUnserved: z.boolean().optional(),
   conversationLost: z.boolean().optional(),
   conversationShortened: z.boolean().optional(),
   /** See `ReplyPart`. */
@@ -199,6 +201,9 @@ export const RoleLimitsRow = RoleLimits.extend({
 export type RoleLimitsRow = z.infer<typeof RoleLimitsRow>;
 
 export const roleLimitsKey = (role: string): string => recordKey("rolelimits", { id: role });
+
+/** The row is empty, and its revision changes with each step of an erasure. */
+export const ERASURE_MARK_KEY = recordKey("reqcursor", { id: "erasure" });
 
 export const A2aTaskRow = z.looseObject({ v: z.literal(1), sender: Sender, task: A2aTask });
 export type A2aTaskRow = z.infer<typeof A2aTaskRow>;

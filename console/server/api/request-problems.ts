@@ -1,6 +1,6 @@
 /** The problems of roles, agents and publications, in the words of `cotal doctor`. Only the operator can see them. */
 import { z } from "zod";
-import { REQUESTS_CHECK, describeSubject, findingOf } from "../../../cli/requests/doctor.ts";
+import { REQUESTS_CHECK, describeSubject, failedStates, findingOf } from "../../../cli/requests/doctor.ts";
 import type { RequestHealth, SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import type { OperatorResult } from "../../../cli/console/operator-messages.ts";
 import type { Login } from "../logins.ts";
@@ -12,12 +12,6 @@ export type RequestProblems = {
   readonly concerns: readonly Concern[];
   /** Why some or all of them are missing. */
   readonly gaps: readonly string[];
-};
-
-const STATES_OF: Readonly<Record<string, string>> = {
-  failing: "failed,expired",
-  stuck: "waiting,working",
-  backlog: "waiting,working",
 };
 
 export const REQUEST_PROBLEMS = {
@@ -54,8 +48,10 @@ export function problemsIn({ subjects, omitted }: RequestHealth, canListRequests
 }
 
 /** The list of requests has no filter for a publication. */
-function listPath({ kind, name }: SubjectHealth, problem: string): string | undefined {
+function listPath(subject: SubjectHealth, problem: string): string | undefined {
+  const { kind, name } = subject;
   if (kind !== "role" && kind !== "agent") return undefined;
-  const state = Object.hasOwn(STATES_OF, problem) ? STATES_OF[problem] : undefined;
+  const isAboutWaiting = problem === "stuck" || problem === "backlog";
+  const state = problem === "failing" ? failedStates(subject) : isAboutWaiting ? "waiting,working" : undefined;
   return `/requests?${new URLSearchParams({ [kind]: name, ...(state !== undefined && { state }) })}`;
 }

@@ -55,6 +55,7 @@ function Row({ subject, me }: { subject: SubjectHealth; me: Me }): VNode {
             <ProblemBadge state={problem} />
           </Fragment>
         ))}
+        {subject.hasNoHolder && <small class="below">Nobody has this role</small>}
       </td>
       <td class="wide">
         {problems.includes("failing") ? (

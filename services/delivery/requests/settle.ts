@@ -11,6 +11,7 @@ import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { isGivenUp } from "./state.ts";
 import { type Agent, inheritedChange } from "./transition.ts";
 import { readAncestors, readChildren } from "./tree.ts";
+import { isUnserved } from "./unserved.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
 export const LONG_SEARCH = 10_000;
@@ -96,7 +97,8 @@ export async function endRequest(
 ): Promise<RequestRow> {
   if (reply !== undefined) await linkAnswerFiles(context, request, reply.message.parts);
   const answer = reply && { reply, by: await agentOf(context, request, reply), usage: usageIn(reply) };
-  const { row, isChanged } = await apply(context, request, { kind: "ended", end, ...answer });
+  const blame = (await isUnserved(context, request, end)) && { wasUnserved: true };
+  const { row, isChanged } = await apply(context, request, { kind: "ended", end: { ...end, ...blame }, ...answer });
   if (isChanged && isGivenUp(row)) await settleDescendants(context, row);
   return row;
 }

@@ -24,8 +24,11 @@ export type HealthSubject = z.infer<typeof HealthSubject>;
 export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog", "stalled", "slow"] as const;
 export type HealthProblem = (typeof HEALTH_PROBLEMS)[number];
 
-/** An expired request counts as failed, and a cancelled one does not count. */
-const Results = z.object({ count: z.int(), failed: z.int() });
+/**
+ * An expired request counts as failed. A cancelled one does not count, unless no agent of its role could take it. `unserved` says
+ * how many of the failed ones are of that kind.
+ */
+const Results = z.object({ count: z.int(), failed: z.int(), unserved: z.int().optional() });
 
 export const SubjectHealth = HealthSubject.extend({
   /** Of `HEALTH_PROBLEMS`. A later release may add others. */
@@ -42,6 +45,8 @@ export const SubjectHealth = HealthSubject.extend({
   answerTimes: z.object({ thresholdMs: z.number(), count: z.int(), late: z.int() }).optional(),
   /** Present for an agent that no longer exists. */
   isRetired: z.literal(true).optional(),
+  /** Present for a role that no actor has. */
+  hasNoHolder: z.literal(true).optional(),
   /** The remaining figures cover these results. */
   latest: Results,
   perMinute: z.number(),

@@ -40,6 +40,11 @@ test.each([
   ["four failures", ended(4, "failed", 1), []],
   ["five expiries", ended(5, "expired", 1), ["failing"]],
   ["cancellations", ended(50, "cancelled", 1), []],
+  [
+    "cancellations for lack of an agent",
+    rows(5, () => ({ end: { state: "cancelled", at: NOW, wasUnserved: true } })),
+    ["failing"],
+  ],
   ["failures after many successes", [...ended(10, "failed", 1), ...ended(5000, "answered", 2)], ["failing"]],
   ["successes after many failures", [...ended(11, "answered", 1), ...ended(5000, "failed", 2)], []],
   ["old failures", ended(50, "failed", 61), []],

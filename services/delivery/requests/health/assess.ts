@@ -94,10 +94,14 @@ function countLate(
   return { thresholdMs, count: times.length, late: times.filter((ms) => ms > thresholdMs).length };
 }
 
-const countResults = (results: readonly Result[]): SubjectHealth["latest"] => ({
-  count: results.length,
-  failed: results.filter(({ isFailed }) => isFailed).length,
-});
+function countResults(results: readonly Result[]): SubjectHealth["latest"] {
+  const unserved = results.filter(({ wasUnserved }) => wasUnserved === true).length;
+  return {
+    count: results.length,
+    failed: results.filter(({ isFailed }) => isFailed).length,
+    ...(unserved > 0 && { unserved }),
+  };
+}
 
 const median = (values: readonly number[]): number | undefined =>
   values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)];

@@ -31,6 +31,8 @@ export type OpenRequest = Pick<RequestRow, "to" | "publication" | "createdAt"> &
 export type Result = {
   readonly at: number;
   readonly isFailed: boolean;
+  /** It has failed by being cancelled, while no agent of its role could take it. */
+  readonly wasUnserved?: boolean | undefined;
   readonly queueMs: number | undefined;
   readonly answerMs: number | undefined;
   readonly costs: RequestUsage["costs"];
@@ -71,10 +73,11 @@ export class RequestHistory {
     // Work that was handed over needs no answer, so it is neither stuck without one, nor fails when it expires.
     if (row === undefined || isDelivered(row)) return;
     if (row.end === undefined) return void this.#open.set(key, openEntryOf(row));
-    if (row.end.state === "cancelled" || isOld(row.end.at, now)) return;
+    const { state, at, wasUnserved } = row.end;
+    if ((state === "cancelled" && wasUnserved !== true) || isOld(at, now)) return;
     const answerMs = answerMsOf(row);
     const { costs } = sumUsage([row]);
-    const result = { at: row.end.at, isFailed: answerMs === undefined, queueMs: queueMsOf(row), answerMs, costs };
+    const result = { at, isFailed: answerMs === undefined, wasUnserved, queueMs: queueMsOf(row), answerMs, costs };
     for (const subject of subjectsOf(row))
       this.#addResult(subject, key, result, subject.kind === "publication" || hasStarted(row));
   }

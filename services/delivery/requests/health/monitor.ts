@@ -11,6 +11,7 @@ import { A2aTaskRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import type { CursorStore } from "../cursors.ts";
 import { exists } from "../lifecycles.ts";
+import { holdersOf } from "../presence.ts";
 import { RowFollower } from "../row-follower.ts";
 import type { RowObserver } from "../sweep.ts";
 import { assess, reportOf } from "./assess.ts";
@@ -75,13 +76,17 @@ export function monitorHealth(
     },
     report: async () => {
       const report = reportOf(await oneAtATime(assessNow));
-      return { ...report, subjects: await Promise.all(report.subjects.map((each) => markIfRetired(context, each))) };
+      return { ...report, subjects: await Promise.all(report.subjects.map((each) => markIfMissing(context, each))) };
     },
   };
 }
 
-async function markIfRetired(context: RequestContext, subject: SubjectHealth): Promise<SubjectHealth> {
-  return subject.kind !== "agent" || (await exists(context, subject.name)) ? subject : { ...subject, isRetired: true };
+async function markIfMissing(context: RequestContext, subject: SubjectHealth): Promise<SubjectHealth> {
+  const { kind, name } = subject;
+  if (context.isOpen) return subject;
+  if (kind === "agent" && !(await exists(context, name))) return { ...subject, isRetired: true };
+  if (kind === "role" && (await holdersOf(context, name)).length === 0) return { ...subject, hasNoHolder: true };
+  return subject;
 }
 
 /** Returns a function that passes on the rows that have changed since its last call. */

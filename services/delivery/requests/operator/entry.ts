@@ -17,7 +17,7 @@ export const shortened = (text: string, length: number): string =>
 
 export async function entryOf(context: RequestContext, request: RequestRow): Promise<RequestEntry> {
   const { id, to, agent, createdAt, startedAt, expiresAt, end, ancestors, retryOf, retriedAs, erasedAt } = request;
-  const reason = end?.state === "failed" ? await readReplyText(context, request) : end?.reason;
+  const reason = end?.state === "failed" ? await readReplyText(context, request) : whyCancelled(request);
   return {
     id,
     state: stateOf(request),
@@ -39,6 +39,9 @@ export async function entryOf(context: RequestContext, request: RequestRow): Pro
     erasedAt,
   };
 }
+
+const whyCancelled = ({ end }: RequestRow): string | undefined =>
+  end?.wasUnserved === true ? "no agent of its role could take it" : end?.reason;
 
 /** The text that the sender gets as the result. */
 export async function readReplyText(context: RequestContext, request: RequestRow): Promise<string | undefined> {
