@@ -1,4 +1,5 @@
 /** Sign-in to a shared console, with a real identity provider. */
+import type { Page } from "playwright-core";
 import { expect, test } from "vitest";
 import { loadAssets } from "../../console/server/assets.ts";
 import { consoleConfig } from "../../console/server/config.ts";
@@ -10,6 +11,10 @@ import { NATIVE_CLIENT } from "../support/identity/native-client.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { startSpace } from "../support/spaces/space.ts";
 import { click, expectText, launchBrowser, openPage } from "./browser.ts";
+
+async function stop(part: { stop: () => Promise<unknown> }): Promise<void> {
+  await part.stop();
+}
 
 /** Holds back the first ID token until it has expired. Later ones last five minutes. */
 function delayFirstToken(idp: IdentityProvider): void {
@@ -26,13 +31,8 @@ function delayFirstToken(idp: IdentityProvider): void {
   };
 }
 
-test("a person signs in at the identity provider, has an expired token renewed, and signs out", async () => {
-  await using cleanup = new AsyncDisposableStack();
-  const stop = async (part: { stop: () => Promise<unknown> }): Promise<void> => {
-    await part.stop();
-  };
-  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 1 }), stop);
-  delayFirstToken(idp);
+/** Returns a page of a console whose space trusts the provider. */
+async function openSharedConsole(cleanup: AsyncDisposableStack, idp: IdentityProvider) {
   const space = cleanup.adopt(await startSpace({ auth: "user" }), stop);
   const exchange = `127.0.0.1:${await freePort()}`;
   const env = {
@@ -47,9 +47,48 @@ test("a person signs in at the identity provider, has an expired token renewed, 
   });
   const { url } = cleanup.adopt(await startConsole(values, await loadAssets()), ({ close }) => close());
   const page = await openPage(cleanup.use(await launchBrowser()), url, []);
+  return { page, url };
+}
+
+async function signInAt(page: Page, login: string): Promise<void> {
+  await page.locator("input[name=login]").fill(login);
+  await page.locator("input[name=password]").fill("any");
+  await click(page, "Sign-in");
+  await click(page, "Continue");
+}
+
+test("a person who cancels at the provider stays out, and one who signs in on its pages returns to the same view", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT] }), stop);
+  const { page } = await openSharedConsole(cleanup, idp);
+  const openProvider = async (): Promise<void> => {
+    await page.goto("/health");
+    await page.getByRole("link", { name: "Sign in with your identity provider" }).click();
+    await page.waitForURL(`${idp.issuer}/interaction/*`);
+  };
+
+  await openProvider();
+  await page.getByRole("link", { name: "Cancel" }).click();
+  await expectText(page, "body", "Cannot sign in");
+  expect(idp.granted).toEqual([]);
+
+  await openProvider();
+  await signInAt(page, "dana");
+  await expectText(page, ".account", "Acting as cli");
+  await expectText(page, "h1", "Health");
+  await expectText(page, ".header", "Limited to your own permissions");
+  expect(idp.granted).toEqual(["authorization_code"]);
+  expect(await page.getByRole("link", { name: "Requests" }).count()).toBe(0);
+});
+
+test("a person signs in at the identity provider, has an expired token renewed, and signs out", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 1 }), stop);
+  delayFirstToken(idp);
+  const { page, url } = await openSharedConsole(cleanup, idp);
   await expectText(page, "a[href='/sign-in']", "Sign in with your identity provider");
 
-  // The provider's own pages load fonts from another host, so they are filled in without the browser.
+  // Another client fills in the provider's pages, so that it can try the callback first.
   const redirect = await page.request.get("/sign-in", { maxRedirects: 0 });
   const { url: callback } = await followPages(redirect.headers()["location"] ?? "", { login: "carol" });
   expect(await (await fetch(callback)).text()).toContain("started in another browser");
