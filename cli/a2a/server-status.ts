@@ -8,7 +8,7 @@ import {
   notExecuted,
   toCotalError,
 } from "../../shared/core/contract/errors.ts";
-import { containerAdvice, deploysDaemon } from "../../shared/core/keys/deployment.ts";
+import { containerAdvice } from "../../shared/core/keys/deployment.ts";
 import { isNoRespondersError } from "../../shared/endpoints/client/call-errors.ts";
 import { type Call, callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { RESTART_MS } from "../../shared/endpoints/client/restart-wait.ts";
@@ -57,17 +57,6 @@ export async function askServer(
   } catch (thrown) {
     const error = toCotalError(thrown);
     throw isNoRespondersError(error) || error.code === ErrorCode.DeadlineExceeded ? noServerError(target) : thrown;
-  }
-}
-
-/** Returns `undefined` if the space has no A2A server. The launcher starts it only once something is published. */
-export async function serverState(target: Target): Promise<"up" | "down" | "unused" | undefined> {
-  try {
-    await withClient(target, operatorCredentials(target), ({ call }) => askServer(target, call, undefined));
-    return "up";
-  } catch {
-    if (launcherStartsServer(target) !== true) return deploysDaemon(DAEMON, target.state) ? "down" : undefined;
-    return runningStack(target.state)?.onDemand?.includes(DAEMON) === true ? "unused" : "down";
   }
 }
 

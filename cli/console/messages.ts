@@ -73,7 +73,5 @@ export const OperatorReport = PendingAnswer.pick({ members: true, queues: true }
   /** The checks that the user's permissions do not allow. */
   skipped: z.array(z.string()).optional(),
   requests: RequestHealth.optional(),
-  /** The A2A server is not registered like the other daemons. `unused` means that nothing needs it, so it has not been started. */
-  a2aServer: z.enum(["up", "down", "unused"]).optional(),
 });
 export type OperatorReport = z.infer<typeof OperatorReport>;

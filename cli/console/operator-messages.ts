@@ -5,6 +5,7 @@ import { RequestHealth } from "../../shared/requests/contract/health.ts";
 import { RequestState } from "../../shared/requests/contract/requests.ts";
 import { TotalsQuery } from "../../shared/requests/contract/totals.ts";
 import { Remainder } from "../../shared/spaces/contract/erasure.ts";
+import { NamedTarget } from "../requests/erase/target.ts";
 import { RequestTree } from "../requests/operator/tree-shape.ts";
 import { TotalsReport } from "../requests/totals/report.ts";
 
@@ -19,9 +20,20 @@ const Erasure = z.object({
 export const SendingRun = z.object({ runId: z.string(), name: z.string() });
 export type SendingRun = z.infer<typeof SendingRun>;
 
+/** `unused` means that nothing needs it yet, so it has not been started. One that is `down` has a `problem`. */
+const ProbedDaemon = z.object({
+  name: z.string(),
+  state: z.enum(["up", "down", "unused"]),
+  problem: z.string().optional(),
+});
+
+/** `requester` is any name under which a requester is shown. */
+const ListArgs = RequestListArgs.omit({ person: true }).extend({ requester: RequestListArgs.shape.person });
+
 export const OPERATOR_REQUESTS = {
+  daemons: { args: z.strictObject({}), result: z.object({ daemons: z.array(ProbedDaemon) }) },
   /** `runs` has the senders that are workflow runs, by address. */
-  list: { args: RequestListArgs, result: RequestPage.extend({ runs: z.record(z.string(), SendingRun) }) },
+  list: { args: ListArgs, result: RequestPage.extend({ runs: z.record(z.string(), SendingRun) }) },
   /** The check `requests` of `cotal doctor`. If it has no `health`, the messages say why. */
   health: {
     args: z.strictObject({}),
@@ -32,7 +44,7 @@ export const OPERATOR_REQUESTS = {
   /** The state is `cancelled` unless the request had already ended. */
   cancel: { args: RetryArgs.pick({ id: true }), result: z.object({ state: RequestState }) },
   retry: { args: RetryArgs, result: Retried },
-  erase: { args: RetryArgs.pick({ id: true }), result: Erasure },
+  erase: { args: NamedTarget, result: Erasure },
 };
 
 export type OperatorRequestName = keyof typeof OPERATOR_REQUESTS;

@@ -1,4 +1,4 @@
-/** Answers the console server's requests about everyone's requests, with the operator's credential. */
+/** Answers the console server's requests about the daemons and everyone's requests, with the operator's credential. */
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { operatorCalls } from "../a2a/operator-calls.ts";
@@ -10,6 +10,7 @@ import { checkRequests } from "../requests/doctor.ts";
 import { cancelRequest, listRequests, retryRequest } from "../requests/operator/connection.ts";
 import { readTree } from "../requests/operator/tree.ts";
 import { readTotalsReport } from "../requests/totals/read.ts";
+import { probeDaemons } from "./daemons.ts";
 import type { ProjectRequest } from "./messages.ts";
 import {
   OPERATOR_REQUESTS,
@@ -22,14 +23,15 @@ import { type RunFinder, createRunFinder } from "./run-names.ts";
 type Handler<Name extends OperatorRequestName> = (
   call: Call,
   args: OperatorArgs<Name>,
-  findRuns: RunFinder,
+  context: { readonly target: Target; readonly findRuns: RunFinder },
 ) => Promise<OperatorResult<Name>>;
 
 /** After this long, the page offers to search further. */
 const SEARCH_MS = 4000;
 
 const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
-  list: async (call, { limit, cursor, ...filter }, findRuns) => {
+  daemons: async (call, _args, { target }) => ({ daemons: await probeDaemons(target, call) }),
+  list: async (call, { limit, cursor, ...filter }, { findRuns }) => {
     const page = await listRequests(call, filter, { limit, cursor }, SEARCH_MS);
     return { ...page, runs: await findRuns(page.requests.map(({ sender }) => sender)) };
   },
@@ -41,8 +43,8 @@ const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
   totals: readTotalsReport,
   cancel: async (call, { id }) => ({ state: (await cancelRequest(call, id)).state }),
   retry: retryRequest,
-  erase: async (call, { id }) => {
-    const report = await erase(call, { id });
+  erase: async (call, what) => {
+    const report = await erase(call, what);
     return { ...report, removed: countsOf(report.removed) };
   },
 };
@@ -55,7 +57,7 @@ export function answerAsOperator(target: Target, stopping: AbortSignal): (reques
       throw notExecuted(ErrorCode.NotFound, "this cotal console is older than the console's server", "upgrade it");
     const known = name as OperatorRequestName;
     const parsed = OPERATOR_REQUESTS[known].args.parse(args);
-    const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never, findRuns);
+    const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never, { target, findRuns });
     // An erasure's calls can outlast the shared connection.
     if (known === "erase") return withClient(target, operatorCredentials(target), ({ call }) => answer(call));
     return answer(sharedCall);

@@ -1,8 +1,9 @@
 /** Starts the web console: redeems the one-time sign-in link in the URL, if any, then shows the app or sign-in page. */
 import { type VNode, render } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import "./application.ts";
-import { type Failure, isSignedIn, post, redeemLink } from "./data/api.ts";
-import { useLive, useQuery } from "./data/live.ts";
+import { type Failure, type Me, isSignedIn, post, redeemLink } from "./data/api.ts";
+import { reloadAll, useLive, useQuery } from "./data/live.ts";
 import { startRouter } from "./data/router.ts";
 import logo from "./logo.svg";
 import { Shell } from "./shell.tsx";
@@ -26,7 +27,18 @@ function App({ linkError }: { linkError: Failure | undefined }): VNode {
 }
 
 function SignedIn(): VNode {
-  return <Loaded live={useQuery("me", {}, ["connection", "people"])}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
+  const live = useQuery("me", {}, ["connection", "people", "erasures"]);
+  useReloadAfterErasure(live.data);
+  return <Loaded live={live}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
+}
+
+/** Everything else is loaded after `me`, so no erasure can come between that data and the first mark. */
+function useReloadAfterErasure(me: Me | undefined): void {
+  const previous = useRef(me);
+  useLayoutEffect(() => {
+    if (previous.current !== undefined && previous.current.erasureMark !== me?.erasureMark) reloadAll();
+    previous.current = me;
+  }, [me]);
 }
 
 function SignIn({ error }: { error: Failure | undefined }): VNode {

@@ -139,7 +139,9 @@ test("many people each ask and follow up, none sees another's text, and one can 
   expect(answers).toEqual(people.map((name) => `${name}: hi;secret of ${name};`));
 
   const [erased, kept] = [await actorOf("user1"), await actorOf("user2")];
-  await space.run("task", "erase", "--caller", erased, "--yes");
+  expect(await space.json("task", "list", "--requester", "user1")).toHaveLength(2);
+  await space.json("actor", "revoke", erased);
+  await space.run("task", "erase", "--person", "user1", "--yes");
   const statesOf = async (actor: string) =>
     (await space.json("task", "list", "--sender", actor)).map(({ state }) => state);
   expect([await statesOf(erased), await statesOf(kept)]).toEqual([
@@ -147,6 +149,14 @@ test("many people each ask and follow up, none sees another's text, and one can 
     ["answered", "answered"],
   ]);
 }, 900_000);
+
+test("a name that two people have is found for both, but erases neither", async () => {
+  await say(frontEnd, ["I am another"], "bob");
+  const listed = () => space.json("task", "list", "--requester", "bob");
+  expect(new Set((await listed()).map(({ requester }) => requester)).size).toBe(2);
+  expect((await space.run("task", "erase", "--person", "bob", "--yes")).err).toContain('2 people have the name "bob"');
+  expect((await listed()).filter(({ erasedAt }) => erasedAt !== undefined)).toEqual([]);
+});
 
 test("a team file admits people too, but never without a rule", async () => {
   const file = join(space.root, "cotal.yaml");

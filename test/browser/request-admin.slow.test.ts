@@ -71,7 +71,7 @@ test("a request's tree shows its child and that agent's approval as they change"
   expect(starts[0]).toBeLessThan(starts[2]);
   await expectAccessible();
   await page.goto(`/requests?requester=${alice.me.id}&agent=billing`);
-  await expectText(page, "td", /by lead for \w/);
+  await expectText(page, "td", /lead for \w/);
   await page.getByRole("link", { name: "@billing" }).click();
   await expectText(page, ".facts dt", "For");
 });

@@ -123,8 +123,8 @@ test("the list has a parent before its child, and names a run by its workflow", 
   await expect.poll(openRequests, POLL).toMatchObject(changedLastFirst);
 
   await page.goto("/requests");
-  await expectText(page, "tbody tr:nth-child(1)", /^triage \(lead\).*by run ticket\.js/);
-  await expectText(page, "tbody tr:nth-child(2):has(.request-child)", /^nobody.*by lead/);
+  await expectText(page, "tbody tr:nth-child(1)", /^triage \(lead\).*run ticket\.js/);
+  await expectText(page, "tbody tr:nth-child(2):has(.request-child)", /^nobody.*lead for /);
   await screenshot("request-list");
   await expectAccessible();
   await page.getByRole("link", { name: "triage (lead)" }).first().click();

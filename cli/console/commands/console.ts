@@ -6,7 +6,6 @@ import { pathToFileURL } from "node:url";
 import type { Command } from "commander";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { serverState } from "../../a2a/server-status.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials } from "../../core/connection/operator.ts";
 import { withSession } from "../../core/connection/session.ts";
@@ -98,9 +97,8 @@ function openPrivately(link: string): void {
 }
 
 export async function operatorReport(target: Target, out: Output): Promise<OperatorReport> {
-  const [diagnosis, a2aServer] = await Promise.all([diagnoseEverything(target, out), serverState(target)]);
-  const { findings, notes = [], checked, requests } = diagnosis;
-  const report = { findings: [...findings, ...notes], checked: [...checked], requests, a2aServer };
+  const { findings, notes = [], checked, requests } = await diagnoseEverything(target, out);
+  const report = { findings: [...findings, ...notes], checked: [...checked], requests };
   try {
     const { members, queues } = await readAsOperator(target, operatorCredentials(target), undefined);
     const behind = members.filter(({ tiers }) => tiers.some(isWaiting)).slice(0, MAX_BACKLOGS);

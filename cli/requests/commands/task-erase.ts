@@ -1,16 +1,17 @@
 /** `cotal task erase`: erases a request, a thread or a caller, and says what remains. */
 import type { Command } from "commander";
 import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
-import { CALLER_NAME, type EraseTarget, isErasableId } from "../../../shared/spaces/contract/erasure.ts";
+import { CALLER_NAME, isErasableId } from "../../../shared/spaces/contract/erasure.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
 import { oneLine, plural } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type ErasureReport, erase } from "../erase/erase.ts";
 import type { Removed } from "../erase/pass.ts";
+import type { NamedTarget } from "../erase/target.ts";
 import { withOperator } from "../operator/connection.ts";
 
-type Options = { readonly caller?: string; readonly thread?: string; readonly yes?: boolean };
+type Options = { readonly caller?: string; readonly person?: string; readonly thread?: string; readonly yes?: boolean };
 
 const EXIT_CODES = { erased: Exit.Done, "copies-remain": Exit.Findings, unfinished: Exit.Unreachable } as const;
 const CONCLUSIONS = {
@@ -24,7 +25,8 @@ export function registerTaskErase(task: Command): void {
     .command("erase [id]")
     .description("Erase a request or an A2A task, a thread, or a caller. Needs the operator's credential.")
     .option("--caller <actor>", "erase everything that this actor has sent and received")
-    .option("--thread <name>", "with --caller: only this thread, or the A2A context with this id")
+    .option("--person <name>", "the same for a person whom a publication has admitted")
+    .option("--thread <name>", "with --caller or --person: only this thread, or the A2A context with this id")
     .option("--yes", "confirm the permanent deletion")
     .addHelpText("after", examples("task erase --caller shop --thread customer-17 --yes"));
   handle<Options>(command, run);
@@ -43,26 +45,30 @@ async function run(invocation: Invocation<Options>, id?: string): Promise<Exit> 
   return EXIT_CODES[report.state];
 }
 
-function parseTarget(id: string | undefined, { caller, thread }: Options): EraseTarget {
-  if (id !== undefined && (caller ?? thread) === undefined) {
+function parseTarget(id: string | undefined, { caller, person, thread }: Options): NamedTarget {
+  const count = [id, caller, person].filter((each) => each !== undefined).length;
+  if (count !== 1 || (id !== undefined && thread !== undefined))
+    throw new UsageError("give either an id, or --caller or --person with or without --thread");
+  if (id !== undefined) {
     if (isErasableId(id)) return { id };
     throw new UsageError(`${JSON.stringify(id)} is not the id of a request or an A2A task`);
   }
-  if (id !== undefined || caller === undefined)
-    throw new UsageError("give either an id, or --caller with or without --thread");
-  if (!CALLER_NAME.test(caller)) throw new UsageError("--caller takes an actor's name, or OWNER.ACTOR");
-  if (thread === undefined) return { caller };
+  if (caller !== undefined && !CALLER_NAME.test(caller)) {
+    const next = "name a person whom a publication has admitted with --person";
+    throw new UsageError("--caller takes an actor's name, or OWNER.ACTOR", { next });
+  }
+  const who = caller === undefined ? { person: person ?? "" } : { caller };
+  if (thread === undefined) return who;
   // An unset shell variable must not erase the whole caller.
   if (thread === "" || thread.length > REQUEST_LIMITS.nameLength)
     throw new UsageError(`--thread takes 1 to ${REQUEST_LIMITS.nameLength} characters`);
-  return { caller, thread };
+  return { ...who, thread };
 }
 
-function describe(target: EraseTarget): string {
+function describe(target: NamedTarget): string {
   if ("id" in target) return target.id;
-  return target.thread === undefined
-    ? `all messages, files and runs of ${target.caller}`
-    : `a thread of ${target.caller}`;
+  const who = "person" in target ? JSON.stringify(target.person) : target.caller;
+  return target.thread === undefined ? `all messages, files and runs of ${who}` : `a thread of ${who}`;
 }
 
 function linesOf({ state, removed, remaining, neverReached }: ErasureReport): string[] {

@@ -6,6 +6,8 @@
 import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { EraseTarget, Remainder } from "../../../shared/spaces/contract/erasure.ts";
+import { findAdmitted } from "../admitted-people.ts";
+import type { NamedTarget } from "./target.ts";
 import { NOTHING_REMOVED, Pass, type Removed, addRemoved } from "./pass.ts";
 import { repeatingAfterRestart } from "./repeat.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
@@ -37,7 +39,8 @@ const NEW_DATA: Remainder = {
 };
 
 /** Safe to repeat, also after a crash. Throws `not-found` if nothing matches the target. */
-export async function erase(call: Call, target: EraseTarget): Promise<ErasureReport> {
+export async function erase(call: Call, named: NamedTarget): Promise<ErasureReport> {
+  const target = await resolveTarget(call, named);
   let removed = NOTHING_REMOVED;
   let deadline: number | undefined;
   const outOfReach = new Map<string, Remainder>();
@@ -59,6 +62,12 @@ export async function erase(call: Call, target: EraseTarget): Promise<ErasureRep
     }
     if (isWaiting) await pause(PAUSE_MS, undefined);
   }
+}
+
+async function resolveTarget(call: Call, target: NamedTarget): Promise<EraseTarget> {
+  if (!("person" in target)) return target;
+  const { person, ...scope } = target;
+  return { caller: await findAdmitted(call, person), ...scope };
 }
 
 function stateOf(remaining: readonly Remainder[]): ErasureReport["state"] {

@@ -12,10 +12,12 @@ import {
   type RequestDetails,
   type RequestEntry,
   type RequestFilter,
+  type RequestListArgs,
   type RequestPage,
   type Retried,
   type RetryArgs,
   type TaskWork,
+  isActorPattern,
 } from "../../../shared/requests/contract/admin.ts";
 import { type RequestStatus, statusOfReport } from "../../../shared/requests/contract/status.ts";
 import type { TotalsArgs, TotalsPage } from "../../../shared/requests/contract/totals.ts";
@@ -52,27 +54,31 @@ export async function withOperator<T>(
 
 export type Paging = { readonly limit: number; readonly cursor?: number | undefined };
 
-/** A person's name comes before an actor's. */
-async function addressOfRequester(call: Call, name: string): Promise<string> {
-  const person = personAddress(namesOf(await listPeople({ call })), name);
-  return person === undefined ? name.replaceAll("-", "_") : dotForm(person);
+/** `requester` is any name under which a requester is shown. */
+export type ListFilter = Omit<RequestListArgs, keyof Paging | "person">;
+
+/** A member's name comes before an actor's. A person whom a publication has admitted can have the same name as either. */
+async function requesterFilter(call: Call, name: string): Promise<Pick<RequestFilter, "requester" | "person">> {
+  const member = personAddress(namesOf(await listPeople({ call })), name);
+  const actor = member === undefined ? name.replaceAll("-", "_") : dotForm(member);
+  return { requester: isActorPattern(actor) ? actor : undefined, person: name };
 }
 
 /** Returns fewer than `limit` only if there are no more, or if `searchMs` has passed. Then the page has a cursor. */
 export async function listRequests(
   call: Call,
-  filter: RequestFilter,
+  filter: ListFilter,
   { limit, cursor: from }: Paging,
   searchMs = Infinity,
 ): Promise<RequestPage> {
   const stopAt = performance.now() + searchMs;
-  const requester = filter.requester && (await addressOfRequester(call, filter.requester));
+  const requester = filter.requester === undefined ? {} : await requesterFilter(call, filter.requester);
   const requests: RequestEntry[] = [];
   let cursor = from;
   do {
     const args = {
       ...filter,
-      requester,
+      ...requester,
       cursor,
       limit: Math.min(limit - requests.length, REQUEST_ADMIN_LIMITS.pageRequests),
     };

@@ -1,7 +1,12 @@
 /** `cotal task list`: every sender's requests, for the operator. */
 import type { Command } from "commander";
 import { ROLE_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { type RequestEntry, type RequestFilter, isActorPattern } from "../../../shared/requests/contract/admin.ts";
+import {
+  REQUEST_ADMIN_LIMITS,
+  type RequestEntry,
+  type RequestFilter,
+  isActorPattern,
+} from "../../../shared/requests/contract/admin.ts";
 import { REQUEST_LIMITS, RequestState } from "../../../shared/requests/contract/requests.ts";
 import { UsageError, collectList, wholeNumber } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
@@ -55,14 +60,14 @@ function parseThread(text: string): string {
   throw new UsageError(`--thread takes a name of 1 to ${REQUEST_LIMITS.nameLength} characters`);
 }
 
-/** A person's name can have hyphens, which an actor's cannot. */
-function parseRequester(text: string): string {
+/** The name of a person whom a publication has admitted can be any text, such as an email address. */
+export function parseRequester(text: string): string {
   const name = text.replace(/^@/, "");
-  if (isActorPattern(name.replaceAll("-", "_"))) return name;
+  if (name !== "" && name.length <= REQUEST_ADMIN_LIMITS.personLength) return name;
   throw new UsageError(`--requester takes a name or OWNER.ACTOR, not ${JSON.stringify(text)}`);
 }
 
-export function actorOption(name: string): (text: string) => string {
+function actorOption(name: string): (text: string) => string {
   return (text) => {
     const actor = text.replace(/^@/, "");
     if (isActorPattern(actor)) return actor;

@@ -8,7 +8,7 @@ import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { peerLabels } from "../../messaging/format-peers.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withOperator } from "../operator/connection.ts";
-import { actorOption, parseRole } from "../operator/list.ts";
+import { parseRequester, parseRole } from "../operator/list.ts";
 import { FIGURE_COLUMNS, figureCells, isAddress, nameCells, warningsOf } from "./describe.ts";
 import { readTotalsReport } from "./read.ts";
 import type { TotalsReport } from "./report.ts";
@@ -27,7 +27,7 @@ export function addUsageCommand(task: Command): void {
     .option("--by <columns>", `group by any of ${Dimension.options.join(", ")} (default: requester)`, collectList)
     .option("--from <day>", `the first day (default: ${DEFAULT_DAYS} days in all)`, dayOption("--from"))
     .option("--to <day>", "the last day (default: today)", dayOption("--to"))
-    .option("--requester <actor>", "only the requests for this actor", actorOption("--requester"))
+    .option("--requester <actor>", "only the requests for this actor, or this admitted person", parseRequester)
     .option("--role <role>", "only the requests to this role", parseRole);
   handle<Options>(command, showUsage);
 }

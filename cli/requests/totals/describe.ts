@@ -14,10 +14,12 @@ const SMALL_AMOUNT = new Intl.NumberFormat("en-US", { minimumFractionDigits: 2, 
 export const isAddress = (name: string): boolean => name.includes(".");
 
 export function nameCells(group: TotalsGroup, by: readonly Dimension[], nameOf: NameOf): string[] {
-  const { day = "", requester = "", role = "", agent } = group;
+  const { day = "", requester = "", requesterName, role = "", agent } = group;
   // The parentheses tell it from an actor that is named `erased`.
   const label = (name: string): string => (isAddress(name) ? nameOf(name) : name.replace(/^\w+$/, "($&)"));
-  const cells = { day, requester: label(requester), role: agent === undefined ? role : `@${label(agent)}` };
+  // The quotes keep an admitted person's name from passing for a member's.
+  const who = requesterName === undefined ? label(requester) : JSON.stringify(requesterName);
+  const cells = { day, requester: who, role: agent === undefined ? role : `@${label(agent)}` };
   return by.map((dimension) => cells[dimension]);
 }
 

@@ -3,6 +3,7 @@ import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { AGENT_PREFIX, type TotalLine, type TotalsQuery } from "../../../shared/requests/contract/totals.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import { fromBillionths, mergeLines, withNames } from "../../../shared/requests/totals/lines.ts";
+import { namesOfAdmitted } from "../admitted-people.ts";
 import { readTotalsPage } from "../operator/connection.ts";
 import type { TotalsGroup, TotalsReport } from "./report.ts";
 
@@ -24,10 +25,18 @@ export async function readTotalsReport(call: Call, query: TotalsQuery): Promise<
   const days = [...byDay].toSorted(([a], [b]) => a.localeCompare(b));
   const groups = days.flatMap(([day, lines]) => lines.map((line) => groupOf(day, line)).toSorted(largestFirst));
   const [total = NO_REQUESTS] = mergeLines(days.flatMap(([, lines]) => lines.map((line) => withNames(line, "", ""))));
+  const names = await namesOfAdmitted(
+    call,
+    groups.flatMap(({ requester }) => requester ?? []),
+  );
+  const withName = (group: TotalsGroup): TotalsGroup => {
+    const requesterName = names.get(group.requester ?? "");
+    return requesterName === undefined ? group : { ...group, requesterName };
+  };
   return {
     from: query.from,
     to: query.to,
-    groups,
+    groups: groups.map(withName),
     total: usageOf(total),
     ...(behind && { behind }),
     ...(mayFallShort && { mayFallShort }),

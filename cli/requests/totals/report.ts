@@ -7,6 +7,8 @@ import { TotalsPage } from "../../../shared/requests/contract/totals.ts";
 export const TotalsGroup = z.object({
   day: z.string().optional(),
   requester: z.string().optional(),
+  /** Set if that is a person whom a publication has admitted. */
+  requesterName: z.string().optional(),
   role: z.string().optional(),
   agent: z.string().optional(),
   ...RequestUsage.shape,

@@ -14,10 +14,14 @@ import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 
 export type OptionalDaemon = "manager" | "workflow" | "serving";
 
+const PROBE_MS = 2000;
+
 export const isLaunched = ({ state, server }: Target): boolean => runningStack(state)?.server === server;
 
-function silentError(target: Target, daemon: DaemonName): CotalError {
-  const [title, service] = daemon === "auth" ? ["primary auth process", "auth-plane"] : [DAEMONS[daemon].title, daemon];
+export function silentError(target: Target, daemon: DaemonName): CotalError {
+  // Outside `cotal up`, the auth service runs as several processes.
+  const isPrimary = daemon === "auth" && !isLaunched(target);
+  const [title, service] = isPrimary ? ["primary auth process", "auth-plane"] : [DAEMONS[daemon].title, daemon];
   const next = isLaunched(target)
     ? `read ${target.state}/logs/${daemon}.log`
     : (containerAdvice(service, target.state) ?? `start the service ${service} where the space runs, and read its log`);
@@ -45,8 +49,10 @@ export async function withDaemon<T>(
     return await retryWhileRegistering(target, daemon, check);
   } catch (thrown) {
     if (!isUnreachable(thrown)) throw thrown;
-    if (await isUsed(target, client, daemon)) throw silentError(target, daemon);
-    return undefined;
+    if (!(await isUsed(target, client, daemon))) return undefined;
+    // A check also calls other daemons, such as the delivery service for the registry.
+    const isUp = (await client.endpoints.describe(daemon, PROBE_MS).catch(() => undefined)) !== undefined;
+    throw isUp ? thrown : silentError(target, daemon);
   }
 }
 

@@ -5,19 +5,15 @@ import { agentFindings, remoteManagerFindings } from "../../../cli/agents/doctor
 import { describeOwnAgents } from "../../../cli/agents/doctor/own-agents.ts";
 import { type CheckName, checksOtherThan } from "../../../cli/spaces/doctor/check-list.ts";
 import { workflowFindings } from "../../../cli/workflows/doctor.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, type Session } from "../../../shared/sdk/index.ts";
-import { isLive } from "../../../shared/endpoints/client/registry.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { DAEMONS, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { deploysDaemon } from "../../../shared/core/keys/deployment.ts";
+import { readErasureMark } from "../erasures.ts";
 import { procedure } from "./procedure.ts";
 import { knownNames, loadNames } from "../../../shared/messaging/client/presence/people.ts";
-
-const PROBE_MS = 3000;
-const MAX_ENDPOINTS = 50;
 
 type Findings = OperatorReport["findings"];
 type OwnCheck = {
@@ -41,45 +37,29 @@ const OWN_CHECKS: readonly OwnCheck[] = [
 ];
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session, isConnected, auth, operator, operatorReport }) => ({
-    ...session.me.principal,
-    id: session.me.id,
-    space: session.me.space,
-    names: auth === "user" && isConnected() ? await loadNames(session) : knownNames(session),
-    auth,
-    isConnected: isConnected(),
-    isOperator: operatorReport !== undefined,
-    actsAsOperator: operator !== undefined,
-  })),
-  daemons: procedure(z.object({}), async ({ session }) => {
-    const registered = await session.endpoints.endpoints();
-    // Built-in names have no dot, and come first.
-    const names = [...new Set(registered.map(({ endpoint }) => endpoint))].toSorted(
-      (a, b) => Number(a.includes(".")) - Number(b.includes(".")) || a.localeCompare(b),
-    );
-    return Promise.all(
-      names.slice(0, MAX_ENDPOINTS).map(async (name) => {
-        const instances = registered.filter((entry) => entry.endpoint === name && isLive(entry)).length;
-        return { name, instances, state: instances === 0 ? "stopped" : await probe(session, name) };
-      }),
-    );
+  me: procedure(z.object({}), async ({ session, isConnected, auth, operator, operatorReport }) => {
+    const [names, erasureMark] = await Promise.all([
+      auth === "user" && isConnected() ? loadNames(session) : knownNames(session),
+      // The page must also open during an outage. It takes an unknown mark for a new one.
+      isConnected() ? readErasureMark(session).catch(() => undefined) : undefined,
+    ]);
+    return {
+      ...session.me.principal,
+      id: session.me.id,
+      space: session.me.space,
+      names,
+      erasureMark,
+      auth,
+      isConnected: isConnected(),
+      isOperator: operatorReport !== undefined,
+      actsAsOperator: operator !== undefined,
+    };
   }),
   doctor: procedure(z.object({}), async ({ session, auth, operatorReport }) => ({
     isOperator: operatorReport !== undefined,
     report: await (operatorReport?.() ?? ownReport(session, auth)),
   })),
 };
-
-/**
- * A crashed daemon stays registered, so only a reply shows that it is up. Returns `registered` if the user may not call
- * the endpoint, which leaves its state unknown.
- */
-function probe({ endpoints }: Session, name: string): Promise<string> {
-  return endpoints.describe(name, PROBE_MS).then(
-    () => "up",
-    (thrown: unknown) => (isCode(thrown, ErrorCode.PermissionDenied) ? "registered" : "down"),
-  );
-}
 
 /** The part of the operator's report that a user's own permissions allow. */
 async function ownReport(session: Session, auth: AuthMode): Promise<OperatorReport> {

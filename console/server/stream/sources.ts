@@ -11,10 +11,12 @@ import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
+import { DAEMON_STATES } from "../api/daemons.ts";
 import { HEALTH } from "../api/health.ts";
 import { OUTCOMES } from "../application.ts";
 import { REQUEST_ADMIN } from "../api/request-admin.ts";
 import { REQUEST_PROBLEMS } from "../api/request-problems.ts";
+import { readErasureMark } from "../erasures.ts";
 import type { SourceContext } from "./context.ts";
 import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
@@ -43,6 +45,7 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
     polled(15_000, async () => Object.keys(knownNames(session)).length > 0 && loadNames(session)),
   direct: directSource,
   delivery: deliverySource,
+  erasures: ({ login }) => polled(2000, () => readErasureMark(login.session)),
   request: requestSource,
   // A request that changes becomes the first of the list.
   "all-requests": ({ login }) =>
@@ -60,7 +63,8 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   channels: ({ login }) => polled(5000, () => login.session.channels()),
   personas: ({ login }) => polled(5000, () => agentsOf(login.session).personas()),
   schedules: ({ login }) => polled(5000, () => runsOf(login.session).schedules()),
-  daemons: ({ login }) => polled(5000, () => HEALTH.daemons(login, {})),
+  daemons: ({ login }) => polled(5000, () => DAEMON_STATES.daemons(login, {})),
+  "daemon-problems": ({ login }) => polled(5000, () => DAEMON_STATES.daemonProblems(login, {})),
   health: ({ login }) => ({ ...polled(15_000, () => HEALTH.doctor(login, {})), gapMs: 5000 }),
 };
 

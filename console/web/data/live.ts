@@ -6,6 +6,7 @@
  *    never skips or repeats.
  * 2. Data stays visible through an outage and is reported as stale. It is discarded as soon as access is denied.
  * 3. Only a failed request is repeated on a timer.
+ * 4. After `reloadAll`, no result builds on an earlier one.
  */
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Api } from "../../server/api/index.ts";
@@ -39,6 +40,8 @@ const REFUSALS = ["permission-denied", "unauthenticated", "not-found", "bad-requ
 export const staleQueries = createStore<ReadonlyMap<object, { since: number; reason: string }>>(new Map());
 
 const queries = new Set<Query>();
+/** Counts the calls of `reloadAll`. */
+let generation = 0;
 let hasStream = false;
 let areTopicsQueued = false;
 let lastLineAt = Date.now();
@@ -46,6 +49,12 @@ let lastLineAt = Date.now();
 /** Makes every query load again now. */
 export function refresh(): void {
   for (const { wake } of queries) wake();
+}
+
+/** Makes every query load from the beginning, because stored data has been removed or rewritten. */
+export function reloadAll(): void {
+  generation += 1;
+  refresh();
 }
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
 
@@ -92,6 +101,8 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
   let phase: "idle" | "loading" | "load-again" | "stopped" = "idle";
   let loadedAt: number | undefined;
   let timer: number | undefined;
+  let loadedIn = generation;
+  const reusableData = (): T | undefined => (loadedIn === generation ? live.data : undefined);
   const show = (next: Live<T>): void => {
     if (next.error === undefined) loadedAt = Date.now();
     setStale(query, next.error && next.data !== undefined ? loadedAt : undefined, next.error?.message);
@@ -113,8 +124,12 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
     clearTimeout(timer);
     timer = window.setTimeout(() => setStale(query, loadedAt), SLOW_MS);
     const { load: read, hasMore } = loader();
-    read(live.data).then(
-      (data) => settle({ data }, hasMore?.(data) === true ? 0 : Infinity),
+    const startedIn = generation;
+    read(reusableData()).then(
+      (data) => {
+        loadedIn = startedIn;
+        settle({ data }, hasMore?.(data) === true ? 0 : Infinity);
+      },
       (error: Failure) =>
         REFUSALS.includes(error.code ?? "")
           ? settle({ error }, error.code === "unauthenticated" ? UNAUTHENTICATED_RETRY_MS : Infinity)
@@ -123,7 +138,8 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
   };
   const wake = (payload?: unknown): void => {
     if (phase !== "idle") return void (phase = "load-again");
-    const data = payload === undefined || live.data === undefined ? undefined : loader().apply?.(live.data, payload);
+    const previous = reusableData();
+    const data = payload === undefined || previous === undefined ? undefined : loader().apply?.(previous, payload);
     if (data !== undefined) show({ data });
     else if (hiddenWaitMs() > 0) schedule(hiddenWaitMs());
     else load();

@@ -12,7 +12,6 @@ const KINDS = { dm: "Direct messages", durable: "Channel messages", role: "Reque
 export function Health({ me }: { me: Me }): VNode {
   const daemons = useQuery("daemons", {}, ["daemons"]);
   const doctor = useQuery("doctor", {}, ["health", ...(me.isOperator ? (["request-problems"] as const) : [])]);
-  const a2aServer = doctor.data?.report.a2aServer;
   return (
     <>
       <Header
@@ -23,26 +22,36 @@ export function Health({ me }: { me: Me }): VNode {
       />
       <div class="page" role="group" aria-label="Health" tabIndex={0}>
         <h2>Daemons</h2>
-        <Loaded live={daemons}>
-          {(list) => (
-            <div class="tiles">
-              <Tile name="broker" state={me.isConnected ? "up" : "down"} detail="NATS" />
-              {list.map(({ name, state, instances }) => (
-                <Tile
-                  key={name}
-                  name={name}
-                  state={daemons.error ? "unknown" : state}
-                  detail={`${instances} registered`}
-                />
-              ))}
-              {a2aServer !== undefined && (
-                <Tile name="a2a" state={doctor.error ? "unknown" : a2aServer} detail="HTTP" />
-              )}
-            </div>
-          )}
-        </Loaded>
+        <Loaded live={daemons}>{(data) => <Daemons {...data} isStale={daemons.error !== undefined} me={me} />}</Loaded>
+        <h2>Doctor</h2>
         <Loaded live={doctor}>{({ report }) => <Report report={report} me={me} />}</Loaded>
       </div>
+    </>
+  );
+}
+
+function Daemons({
+  daemons,
+  omitted,
+  hasRegistry,
+  isStale,
+  me,
+}: Result<"daemons"> & { isStale: boolean; me: Me }): VNode {
+  return (
+    <>
+      <div class="tiles">
+        <Tile name="broker" state={me.isConnected ? "up" : "down"} detail="NATS" />
+        {daemons.map(({ name, state, instances }) => (
+          <Tile
+            key={name}
+            name={name}
+            state={isStale ? "unknown" : state}
+            detail={instances === undefined ? "" : `${instances} registered`}
+          />
+        ))}
+      </div>
+      {!hasRegistry && <p class="notice warn">The registry cannot be read, so this list may be incomplete.</p>}
+      {omitted > 0 && <p class="muted">{omitted} more endpoints are not shown. List them with cotal endpoints.</p>}
     </>
   );
 }
@@ -69,7 +78,6 @@ function Report({
   const isComplete = skipped.length === 0;
   return (
     <>
-      <h2>Doctor</h2>
       {findings.length === 0 && isComplete && <p class="notice good">No problems found.</p>}
       {!isComplete && <p class="notice">This is not a check of the whole space. Not checked: {skipped.join(", ")}.</p>}
       {findings.map(({ level, check, message, next }) => (

@@ -18,6 +18,8 @@ type Attention = {
   readonly agents: readonly ConcernRow[];
   /** The problems of roles, agents and publications. Only the operator has any. */
   readonly requests: readonly ConcernRow[];
+  /** The daemons that do not answer. Only the operator has any. */
+  readonly daemons: readonly ConcernRow[];
   /** The above, and the unread mentions and direct messages. */
   readonly count: number;
   readonly isLoading: boolean;
@@ -60,6 +62,11 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     async () => (me.isOperator ? call("requestProblems", {}, { topics: ["request-problems"] }) : null),
     me.isOperator ? ["request-problems"] : [],
   );
+  const daemons = useLive(
+    "",
+    async () => (me.actsAsOperator ? call("daemonProblems", {}, { topics: ["daemon-problems"] }) : null),
+    me.actsAsOperator ? ["daemon-problems"] : [],
+  );
   const [dismissed, setDismissed] = useSaved("dismissed", NONE);
   const hidden = new Set(dismissed);
   const visible = (concerns: readonly Concern[]): ConcernRow[] =>
@@ -73,11 +80,12 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
     agents: visible(agents.data?.agents ?? []),
     requests: visible(requests.data?.concerns ?? []),
+    daemons: visible(daemons.data ?? []),
   };
   const attention: Attention = {
     ...lists,
     count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
-    ...gapsOf({ approvals, runs, agents, requests, posts: activity.posts, direct: activity.direct }),
+    ...gapsOf({ approvals, runs, agents, requests, daemons, posts: activity.posts, direct: activity.direct }),
     dismiss: (concerns) => setDismissed([...dismissed, ...concerns.flatMap(({ keys }) => keys)].slice(-MAX_DISMISSED)),
   };
   return (
@@ -96,10 +104,10 @@ export function Title({ section }: { section: string }): null {
 }
 
 export function SectionCount({ section }: { section: string }): VNode | null {
-  const { count, approvals, requests } = useAttention();
+  const { count, approvals, requests, daemons } = useAttention();
+  const health = requests.length + daemons.length;
   const unread = useActivity().unread.reduce((sum, conversation) => sum + conversation.count, 0);
-  const shown =
-    { inbox: count, approvals: approvals.length, conversations: unread, health: requests.length }[section] ?? 0;
+  const shown = { inbox: count, approvals: approvals.length, conversations: unread, health }[section] ?? 0;
   if (shown === 0) return null;
   return <span class={section === "conversations" ? "count plain" : "count"}>{shown > 99 ? "99+" : shown}</span>;
 }

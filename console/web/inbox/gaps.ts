@@ -13,6 +13,7 @@ export type Sources = {
   readonly runs: Source<{ readonly isComplete: boolean }>;
   readonly agents: Source<{ readonly unreachable: number }>;
   readonly requests: Source<{ readonly gaps: readonly string[] }>;
+  readonly daemons: Source;
 };
 
 /** A source that is denied is no fault, and gets a calmer colour. */
@@ -25,6 +26,7 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
   runs: ["Runs", "run"],
   agents: ["Agents", "spawn"],
   requests: ["Requests"],
+  daemons: ["Daemons"],
 };
 
 export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {

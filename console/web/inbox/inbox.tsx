@@ -23,7 +23,7 @@ import { StartBox } from "./start-box.tsx";
 const SHOWN = 10;
 
 export function Inbox({ me }: { me: Me }): VNode {
-  const { approvals, runs, agents, requests, count, isLoading, gaps } = useAttention();
+  const { approvals, runs, agents, requests, daemons, count, isLoading, gaps } = useAttention();
   const { unread, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
   const isStale = staleQueries.use().size > 0 || !me.isConnected;
   const conversations = (kind: Unread["kind"]): VNode[] =>
@@ -38,6 +38,7 @@ export function Inbox({ me }: { me: Me }): VNode {
         <SearchBox />
       </Header>
       <div class="page inbox">
+        <Concerns title="Daemons that do not answer" concerns={daemons} />
         <StartBox me={me} />
         {gaps.map(({ text, isFault }) => (
           <p key={text} class={`notice ${isFault ? "warn" : "neutral"}`} role="status">

@@ -5,6 +5,7 @@ import { type Result, call } from "../data/api.ts";
 import { useErase } from "../requests/threads.ts";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
+import { requesterPath, threadLink } from "./customer.ts";
 
 export type Erasure = Result<"eraseRequest">;
 
@@ -27,6 +28,7 @@ export function EraseButton({
     onErased(await call("eraseRequest", { id: request.id }));
     eraseOwnCopy(request.id);
   };
+  const thread = threadLink(request);
   const title = request.erasedAt === undefined ? "Erase" : "Erase again";
   return (
     <DialogButton title={title} confirm="Erase permanently" tone="danger" onSubmit={erase}>
@@ -35,7 +37,13 @@ export function EraseButton({
         its retries and its A2A task. <strong>It cannot be undone.</strong>
       </p>
       <p class="muted">
-        To erase a whole thread or caller, use <code>cotal task erase</code>.
+        To erase more at once, list{" "}
+        {thread && (
+          <>
+            <a href={thread.path}>its thread</a> or{" "}
+          </>
+        )}
+        <a href={requesterPath(request)}>its requester's requests</a>, and choose Erase a customer.
       </p>
     </DialogButton>
   );

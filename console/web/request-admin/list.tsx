@@ -1,12 +1,17 @@
 /** The filtered list of everyone's requests, for the operator. */
 import type { VNode } from "preact";
-import { noteOf, otherRequester, recipientOf } from "../../../cli/requests/operator/describe.ts";
+import { useState } from "preact/hooks";
+import type { SendingRun } from "../../../cli/console/operator-messages.ts";
+import { type NameOf, noteOf, otherRequester, recipientOf } from "../../../cli/requests/operator/describe.ts";
 import type { RequestState } from "../../../shared/requests/contract/requests.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { useLive } from "../data/live.ts";
 import { currentUrl, navigate, pathOf } from "../data/router.ts";
 import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "../ui/elements.tsx";
-import { clock, duration, shortId } from "../ui/format.ts";
+import { capitalise, clock, duration, shortId } from "../ui/format.ts";
+import { callerIn, requesterPath, threadLink } from "./customer.ts";
+import { EraseCustomerButton } from "./erase-customer.tsx";
+import { type Erasure, ErasureReport } from "./erase.tsx";
 import { parentsFirst } from "./order.ts";
 import { stateLabel } from "./tree.tsx";
 import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
@@ -21,6 +26,10 @@ const STATES = {
 };
 const AGES = { "15": "Last 15 minutes", "60": "Last hour", "1440": "Last day" };
 const NAMES = { role: "Role", agent: "Agent", sender: "Sender", requester: "Requester", thread: "Thread" };
+
+/** A link can ask for other states, which must then be visible. */
+const stateOptions = (chosen: string): Record<string, string> =>
+  Object.hasOwn(STATES, chosen) ? STATES : { ...STATES, [chosen]: capitalise(chosen.replaceAll(",", ", ")) };
 
 /** Changing a filter returns to the first page. */
 export function setParam(name: string, value: string): void {
@@ -41,25 +50,30 @@ function readPage(params: URLSearchParams) {
   const states = state?.split(",") as RequestState[] | undefined;
   const createdAfter = minutes === undefined ? undefined : Date.now() - Number(minutes) * 60_000;
   const paging = { limit: PAGE, cursor: cursor === undefined ? undefined : Number(cursor) };
-  const args = { states, role, agent, sender, requester, thread, createdAfter, ...paging };
+  const args = { states, role, agent, sender, requester, thread, createdAfter, withPreviews: true, ...paging };
   return call("requestList", args, { topics: ["all-requests"] });
 }
 
 export function RequestList({ me }: { me: Me }): VNode {
   const { search, searchParams: params } = currentUrl.use();
   const live = useLive(search, () => readPage(params), ["all-requests"]);
+  const [erasure, setErasure] = useState<Erasure>();
   const older = live.data?.cursor;
+  const [sender, requester, thread] = ["sender", "requester", "thread"].map((name) => params.get(name) || undefined);
+  const caller = callerIn(live.data?.requests ?? [], { sender, requester, thread });
   const control = (name: string) => ({
     value: params.get(name) ?? "",
     onChange: (value: string) => setParam(name, value),
   });
   return (
     <>
-      <Header title="Requests" detail="From every sender, the most recently changed first">
-        <Choices label="State" options={STATES} {...control("state")} />
+      <Header title="Requests" detail="The latest change first">
+        <Choices label="State" options={stateOptions(params.get("state") ?? "")} {...control("state")} />
         <a href={pathOf("requests", "usage")}>Usage</a>
+        <EraseCustomerButton caller={caller} thread={thread} me={me} onErased={setErasure} />
       </Header>
       <div class="page">
+        {erasure && <ErasureReport erasure={erasure} />}
         <div class="row request-filters">
           {Object.entries(NAMES).map(([name, label]) => (
             <Search key={name} label={label} {...control(name)} />
@@ -108,16 +122,8 @@ function NoRequests({ hasOlder }: { hasOlder: boolean }): VNode {
 function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestList">; me: Me }): VNode {
   const now = useNow();
   const nameOf = (address: string): string => shortId(address, me);
-  const senderOf = (address: string): VNode | string => {
-    const run = runs[address];
-    return run === undefined ? nameOf(address) : <a href={pathOf("requests", run.runId)}>run {run.name}</a>;
-  };
-  const forWhom = (request: RequestEntry): string => {
-    const requester = otherRequester(request, nameOf);
-    return requester === undefined ? "" : ` for ${requester}`;
-  };
   return (
-    <Table label="Requests" columns={["To", "State", "Detail", "Sent", "Duration"]}>
+    <Table label="Requests" columns={["To", "State", "Text", "From", "Sent"]}>
       {parentsFirst(requests).map(({ request, depth }) => (
         <tr key={request.id}>
           <td class={depth > 0 ? "request-child" : undefined} style={{ "--depth": depth }}>
@@ -129,17 +135,61 @@ function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestL
           <td>
             <Badge state={stateLabel(request.state)} />
           </td>
-          <td class="wide wrap">{noteOf(request) && <div>{noteOf(request)}</div>}</td>
+          <TextCell request={request} />
+          <OriginCell request={request} run={runs[request.sender]} nameOf={nameOf} />
           <td>
             {clock(request.createdAt)}{" "}
             <small class="below">
-              by {senderOf(request.sender)}
-              {forWhom(request)}
+              {request.endedAt === undefined ? "open for" : "took"}{" "}
+              {duration((request.endedAt ?? now) - request.createdAt)}
             </small>
           </td>
-          <td>{duration((request.endedAt ?? now) - request.createdAt)}</td>
         </tr>
       ))}
     </Table>
+  );
+}
+
+function TextCell({ request }: { request: RequestEntry }): VNode {
+  const [{ preview }, note] = [request, noteOf(request)];
+  return (
+    <td class="wide wrap">
+      {preview && (
+        <div>
+          {preview.of === "answer" && <span class="muted">Answer: </span>}
+          <bdi>{preview.text}</bdi>
+        </div>
+      )}
+      {note && <div class="muted">{note}</div>}
+    </td>
+  );
+}
+
+type OriginProps = { request: RequestEntry; run: SendingRun | undefined; nameOf: NameOf };
+
+function OriginCell({ request, run, nameOf }: OriginProps): VNode {
+  const { sender, requester = sender } = request;
+  const thread = threadLink(request);
+  const requesterName = otherRequester(request, nameOf) ?? nameOf(sender);
+  return (
+    <td class="request-origin">
+      <div class="clip">
+        {run && <a href={pathOf("requests", run.runId)}>run {run.name}</a>}
+        {requester !== sender && `${run ? "" : nameOf(sender)} for `}
+        {(requester !== sender || run === undefined) && (
+          <a href={requesterPath(request)} title={requesterName}>
+            <bdi>{requesterName}</bdi>
+          </a>
+        )}
+      </div>
+      {thread && (
+        <small class="below clip">
+          Thread{" "}
+          <a href={thread.path} title={thread.name}>
+            <bdi>{thread.name}</bdi>
+          </a>
+        </small>
+      )}
+    </td>
   );
 }

@@ -36,6 +36,8 @@ import { isStorable } from "../../../shared/endpoints/contract/storable.ts";
 import { endpointOwner, readRecord } from "../../../shared/endpoints/server/records.ts";
 import type { Mediator } from "./dependencies.ts";
 import { isDirectWatch, isReplyWatch } from "../../../shared/messaging/contract/direct-watch.ts";
+import { isErasureWatch } from "../../../shared/requests/contract/erasure-watch.ts";
+import { ERASURE_MARK_KEY } from "../../../shared/requests/rows.ts";
 import { watchDirect } from "./direct-watch.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
@@ -54,6 +56,7 @@ export async function watch(
   stopping: AbortSignal,
 ): Promise<WatchAnswer> {
   if (isDirectWatch(args) || isReplyWatch(args)) return watchDirect(mediator, caller, args, stopping);
+  if (isErasureWatch(args)) return readErasureMark(mediator, caller);
   const source = sourceOf(mediator, args);
   await assertMayWatch(mediator, caller, args);
   if (args.wait && args.cursor !== undefined) {
@@ -80,6 +83,12 @@ export async function watch(
   const position = { ...source, after: Math.min(cursor, lastSeq) };
   const { items, ...page } = await readPage(mediator, position, lastSeq, eventReader(mediator));
   return { ...page, events: items, gap: isAhead || (cursor > 0 && cursor + 1 < firstSeq) };
+}
+
+async function readErasureMark(mediator: Mediator, caller: Caller): Promise<WatchAnswer> {
+  await mediator.acl(caller);
+  const mark = await bucketOf(mediator, "records").get(ERASURE_MARK_KEY);
+  return { events: [], cursor: mark?.revision ?? 0, more: false, gap: false };
 }
 
 function sourceOf({ space, names }: Mediator, args: WatchArgs): Omit<StreamPosition, "after"> {

@@ -23,6 +23,8 @@ export const REQUEST_ADMIN_LIMITS = {
   textLength: 8000,
   callTextLength: 1000,
   reasonLength: 200,
+  previewLength: 200,
+  personLength: 256,
 } as const;
 
 const RequestId = z.string().regex(REQUEST_ID, "not a request id");
@@ -44,8 +46,10 @@ export const RequestEntry = z.object({
   agent: z.string().optional(),
   /** Unset if the request has no thread, or has been erased. */
   thread: z.string().optional(),
-  /** The A2A context whose digest `thread` is. Only `request-show` looks it up, and only for the request that it is asked for. */
+  /** The A2A context whose digest `thread` is. Only a list `withPreviews` has it, and the request that is shown. */
   contextId: unlisted(z.string()),
+  /** In a list `withPreviews`: the start of what was asked or, if that is no longer stored, of the answer. */
+  preview: unlisted(z.object({ of: z.enum(["request", "answer"]), text: z.string() })),
   /** The A2A publication through which it came. */
   publication: unlisted(z.string()),
   createdAt: z.number(),
@@ -69,6 +73,8 @@ export const RequestFilter = z.strictObject({
   agent: ActorPattern.optional(),
   sender: ActorPattern.optional(),
   requester: added(2, ActorPattern),
+  /** The name of a person whom a publication has admitted. With `requester`, a request must match only one of the two. */
+  person: added(2, z.string().min(1).max(REQUEST_ADMIN_LIMITS.personLength)),
   /** A thread's name, or the id of an A2A context. A request without a thread has its id as its thread. */
   thread: z.string().min(1).max(REQUEST_LIMITS.nameLength).optional(),
   createdAfter: z.number().optional(),
@@ -79,6 +85,8 @@ export type RequestFilter = z.infer<typeof RequestFilter>;
 export const RequestListArgs = RequestFilter.extend({
   limit: z.int().min(1).max(REQUEST_ADMIN_LIMITS.pageRequests),
   cursor: z.int().min(1).optional(),
+  /** Costs a few more reads for each request. */
+  withPreviews: added(2, z.boolean()),
 });
 export type RequestListArgs = z.infer<typeof RequestListArgs>;
 

@@ -45,7 +45,7 @@ export const TotalsQuery = z.strictObject({
   from: Day,
   to: Day,
   by: z.array(Dimension).max(Dimension.options.length),
-  /** `owner.actor`, or a name that matches the actors of all owners. */
+  /** `owner.actor`, a name that matches the actors of all owners, or that of a person whom a publication has admitted. */
   requester: z.string().min(1).max(256).optional(),
   role: z.string().min(1).max(256).optional(),
 });

@@ -30,6 +30,7 @@ import { readChildren } from "../tree.ts";
 import { copiesByAgent } from "./agents.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";
+import { markErasure } from "./mark.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
 import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, unusedEndpoints } from "./remainders.ts";
 import { removeRoundsOfRequests, removeRoundsOfSender } from "./rounds.ts";
@@ -90,6 +91,7 @@ async function eraseRequests(
   if ("caller" in target && target.thread === undefined && answer.cursor === undefined)
     for (const { sender } of selections) await context.totals.erase(dotForm(sender));
   answer.isKnown ||= requests.length + answer.removed.messages > 0;
+  if (answer.cursor === undefined) await markErasure(context);
   return { ...answer, requests: (await readAgain(context, requests)).map(describe) };
 }
 

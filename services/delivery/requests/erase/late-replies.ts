@@ -16,6 +16,7 @@ import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { Position, cursorKey, readCursor, survivingSeq } from "../cursors.ts";
 import { lookupKey } from "../lookup/lookup.ts";
+import { markErasure } from "./mark.ts";
 import { type MessageFilter, directMessagesOf, ownMessageId, removeMessages } from "./messages.ts";
 
 const INTERVAL_MS = pollInterval(15_000);
@@ -132,5 +133,6 @@ async function check(context: RequestContext, { sender, until, after }: WatchedS
       if (isErased(delivery)) messageIds.add(idOf(delivery));
   }
   const among = [...messageIds].map((messageId) => lookupKey.message(sender, messageId));
-  if (among.length > 0) await removeMessages(context, sender, { among, isErased });
+  if (among.length === 0) return;
+  if ((await removeMessages(context, sender, { among, isErased })).messages > 0) await markErasure(context);
 }

@@ -13,6 +13,7 @@ import { isKvTombstone, isPruned } from "../../../../shared/core/broker/storage/
 import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
+import { isActorOfPerson } from "../../../../shared/identity/contract/person-actor.ts";
 import type {
   RequestEntry,
   RequestFilter,
@@ -25,6 +26,7 @@ import { type RequestContext, readRequest } from "../context.ts";
 import { settle } from "../settle.ts";
 import { stateOf } from "../state.ts";
 import { entryOf } from "./entry.ts";
+import { createPreviewReader } from "./previews.ts";
 import { threadRows } from "./thread-rows.ts";
 
 /** After this long, a call returns what it has found, with a cursor. */
@@ -40,12 +42,13 @@ export async function listRequests(context: RequestContext, args: RequestListArg
   const stopAt = performance.now() + SEARCH_MS;
   if (thread !== undefined && !(await isIndexReady(context))) return { requests: [], cursor: cursor ?? FIRST_PAGE };
   const requests: RequestEntry[] = [];
+  const readPreview = args.withPreviews === true ? createPreviewReader(context) : undefined;
   for await (const { value: stored, revision: seq } of rowsFor(context, args)) {
     // The row of an open request may not show yet that it has been answered or has expired.
     const request = matchesNamesAndTimes(stored, args) ? await settle(context, stored) : undefined;
     if (request !== undefined && (states?.includes(stateOf(request)) ?? true)) {
       if (requests.length === limit) return { requests, cursor: seq + 1 };
-      requests.push(await entryOf(context, request));
+      requests.push({ ...(await entryOf(context, request)), ...(await readPreview?.(request)) });
     }
     if (performance.now() > stopAt) return { requests, cursor: seq };
   }
@@ -91,18 +94,29 @@ function keyFilterOf({ sender = "*" }: RequestFilter): string {
 }
 
 function matchesNamesAndTimes(request: RequestRow, filter: RequestFilter): boolean {
-  const { sender, requester, role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
+  const { sender, role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
   const { to, createdAt } = request;
   const agents = [request.agent, "agent" in to ? to.agent : undefined];
   return (
     (sender === undefined || isActor(dotForm(request.sender), sender)) &&
-    (requester === undefined || isActor(requesterOf(request).id, requester)) &&
+    matchesRequester(requesterOf(request).id, filter) &&
     (role === undefined || ("role" in to && to.role === role)) &&
     (agent === undefined || agents.some((address) => isActor(address, agent))) &&
     createdAt > createdAfter &&
     createdAt < createdBefore
   );
 }
+
+function matchesRequester(address: string, { requester, person }: RequestFilter): boolean {
+  if (requester === undefined && person === undefined) return true;
+  return (
+    (requester !== undefined && isActor(address, requester)) || (person !== undefined && isPerson(address, person))
+  );
+}
+
+/** Whether the address is that of an admitted person with this name, from any provider or front end. */
+export const isPerson = (address: string, name: string): boolean =>
+  isActorOfPerson(parseDotForm(address)?.actor ?? "", name);
 
 export function isActor(address: string | undefined, pattern: string): boolean {
   const principal = parseDotForm(address ?? "");

@@ -12,7 +12,7 @@ import {
 import { DAY_MS, dayOf, startOfDay } from "../../../../shared/requests/totals/days.ts";
 import { mergeLines, withNames } from "../../../../shared/requests/totals/lines.ts";
 import { SHARDS_PER_DAY, type Shard, UsageSumsRow, usageSumsKey } from "../../../../shared/requests/totals/rows.ts";
-import { isActor } from "../operator/list.ts";
+import { isActor, isPerson } from "../operator/list.ts";
 import { bytesOf } from "./size-limits.ts";
 
 /** The sums of one shard are smaller, and the smallest `max_payload` is larger. */
@@ -83,8 +83,10 @@ const mayHideMatch = ([requester, recipient]: TotalLine, filter: TotalsQuery): b
 
 function select(lines: readonly TotalLine[], { by, requester: wanted, role }: TotalsQuery): TotalLine[] {
   const [isByRequester, isByRole] = [by.includes("requester"), by.includes("role")];
+  const isWanted = (requester: string): boolean =>
+    wanted === undefined || requester === wanted || isActor(requester, wanted) || isPerson(requester, wanted);
   return lines
-    .filter(([requester]) => wanted === undefined || requester === wanted || isActor(requester, wanted))
+    .filter(([requester]) => isWanted(requester))
     .filter(([, recipient]) => role === undefined || recipient === role)
     .map((line) => withNames(line, isByRequester ? line[0] : "", isByRole ? line[1] : ""));
 }

@@ -1,0 +1,67 @@
+/** What the console shows while a daemon is frozen. */
+import { expect, test } from "vitest";
+import { endStandby } from "../../launcher/stack/standby.ts";
+import { expectText } from "./browser.ts";
+import { expectAccessible, page, screenshot, shareSpace, space } from "./cases/shared.ts";
+
+const SILENT = "[aria-label='Daemons that do not answer'] li";
+const TILES = ".tiles .card";
+
+shareSpace({}, ["serving"]);
+
+/** The launcher is frozen too, or it could replace the daemon before the page has noticed. */
+function freeze(daemon: "auth" | "delivery"): Disposable {
+  const pids = [space.pid("launcher"), space.pid(daemon)];
+  expect(Math.min(...pids)).toBeGreaterThan(0);
+  for (const pid of pids) process.kill(pid, "SIGSTOP");
+  return { [Symbol.dispose]: () => pids.toReversed().forEach((pid) => process.kill(pid, "SIGCONT")) };
+}
+
+test("a daemon that nothing has needed yet is no problem", async () => {
+  await page.goto("/health");
+  await expectText(page, TILES, /^serving.*unused$/);
+  endStandby(space.state);
+  await expectText(page, TILES, /^serving.*up$/);
+  await page.goto("/");
+});
+
+test("a frozen auth service is on the first page and in Health, until it answers again", async () => {
+  await expectText(page, "h2", "Nothing needs you");
+  {
+    using _frozen = freeze("auth");
+    await expectText(page, SILENT, /^authdown.*auth service does not answer; read .*auth\.log/);
+    expect(await page.locator("nav a:has(.count)").allTextContents()).toEqual(["Inbox1", "Health1"]);
+    expect(await page.innerText("main")).not.toContain("Nothing needs you");
+    await screenshot("frozen-auth-inbox");
+    await expectAccessible();
+    await page.locator(SILENT).getByRole("link").click();
+    await expectText(page, TILES, /^auth.*down$/);
+    await expectText(page, TILES, /^delivery.*up$/);
+    await expectText(page, ".finding", "auth is running but not responding");
+    await screenshot("frozen-auth-health");
+  }
+  await expectText(page, TILES, /^auth.*up$/);
+  await page.getByRole("link", { name: "Inbox" }).click();
+  await expectText(page, "h2", "Nothing needs you");
+});
+
+test("Health lists the daemons while the delivery service is frozen, for the operator and for a user", async () => {
+  await space.json("actor", "grant", "guest");
+  const { page: guest } = await space.signInAs("guest");
+  {
+    using _frozen = freeze("delivery");
+    await expectText(page, SILENT, /^deliverydown/);
+    await screenshot("frozen-delivery-inbox");
+    await Promise.all([page.goto("/health"), guest.goto("/health")]);
+    for (const each of [page, guest]) {
+      await expectText(each, TILES, /^delivery.*down$/);
+      await expectText(each, ".notice", "The registry cannot be read");
+    }
+    for (const name of ["auth", "provisioner", "manager", "workflow", "serving"])
+      await expectText(page, TILES, new RegExp(`^${name}.*up$`));
+    await expectText(page, ".finding", "delivery is running but not responding");
+    expect(await page.innerText("main")).not.toContain("the manager does not answer");
+    await screenshot("frozen-delivery-health");
+  }
+  for (const each of [page, guest]) await expectText(each, TILES, /^delivery1 registeredup$/);
+});
