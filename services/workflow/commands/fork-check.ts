@@ -1,12 +1,22 @@
-/** Refuses a fork that would reuse an undone step or repeat a child's changes, unless the caller has accepted that. */
+/**
+ * Refuses a fork that would reuse an undone step, repeat a child's changes or continue with a stopped agent, unless the
+ * caller has accepted that.
+ */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { areConcurrent } from "../../../shared/workflows/language/engine/journal.ts";
-import { type JournalEntry, childOf, foldJournal, keyOf } from "../../../shared/workflows/language/index.ts";
+import {
+  type ForkPlan,
+  type JournalEntry,
+  childOf,
+  foldJournal,
+  keyOf,
+} from "../../../shared/workflows/language/index.ts";
 import { type Reuse, findUndos, hasChanged } from "./find-undos.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { isOverridden, overrideFlag } from "./repeats.ts";
+import { type RunWithJournal, stoppedBy } from "./stopped-agents.ts";
 
 const MAX_LISTED = 10;
 
@@ -16,6 +26,7 @@ type Fork = {
   readonly journal: readonly JournalEntry[];
   readonly step: string;
   readonly copied: readonly JournalEntry[];
+  readonly adopted: ForkPlan["adopted"];
   readonly overrides: readonly string[];
 };
 type Hazard = { readonly key: string; readonly message: string; readonly advice: string };
@@ -27,7 +38,13 @@ export async function assertSafeFork(host: HostContext, fork: Fork): Promise<voi
     throw notExecuted(ErrorCode.FailedPrecondition, "a fork would not have the signals of this run", next);
   }
   const reuse = reuseAt(fork.journal, fork.step, fork.copied);
-  const found = [...(await undoneSteps(host, fork, reuse)), ...(await repeatedChildren(host, fork, reuse))];
+  const sharesWork = fork.copied.some(hasChanged) || fork.adopted.length > 0;
+  const family = sharesWork ? [fork, ...(await relativesOf(host, fork.row))] : [];
+  const found = [
+    ...(await undoneSteps(host, fork, family, reuse)),
+    ...(await repeatedChildren(host, fork, reuse)),
+    ...(await stoppedAgents(host, fork, family)),
+  ];
   const hazards = found.filter(({ key }) => !isOverridden(key, fork.overrides));
   const [first] = hazards;
   if (first === undefined) return;
@@ -51,11 +68,14 @@ function reuseAt(journal: readonly JournalEntry[], step: string, copied: readonl
 const journalOf = async ({ store }: HostContext, { runId }: RunRow): Promise<JournalEntry[]> =>
   (await readJournal(store, runId, { skipDamage: true })).entries;
 
-async function undoneSteps(host: HostContext, { row, journal, copied }: Fork, reuse: Reuse): Promise<Hazard[]> {
+async function undoneSteps(
+  host: HostContext,
+  { row, copied }: Fork,
+  family: readonly RunWithJournal[],
+  reuse: Reuse,
+): Promise<Hazard[]> {
   if (!copied.some(hasChanged)) return [];
-  const hazards = undosIn(row, journal, reuse);
-  for (const other of await relativesOf(host, row))
-    hazards.push(...undosIn(other, await journalOf(host, other), reuse));
+  const hazards = family.flatMap((run) => undosIn(run.row, run.journal, reuse));
   // To a parent's clean-ups, the reused steps of a child are one step that took effect.
   for (let link = row.parent; link !== undefined;) {
     const { run, step } = link;
@@ -83,17 +103,36 @@ function undosIn({ runId, end, cleanedUp }: RunRow, journal: readonly JournalEnt
 }
 
 /** Returns the other runs that are linked to this one by forks, and so may share its steps. */
-async function relativesOf({ table }: HostContext, row: RunRow): Promise<RunRow[]> {
+async function relativesOf(host: HostContext, row: RunRow): Promise<RunWithJournal[]> {
+  const { table } = host;
   const links: (readonly [string, string])[] = [];
   for await (const { runId, forkedFrom } of table.stored()) if (forkedFrom) links.push([runId, forkedFrom.run]);
   const family = new Set([row.runId]);
-  const relatives: RunRow[] = [];
+  const relatives: RunWithJournal[] = [];
   for (const runId of family) {
     for (const linked of links.filter((link) => link.includes(runId)).flat()) family.add(linked);
     const relative = runId === row.runId ? undefined : await table.read(runId);
-    if (relative !== undefined) relatives.push(relative);
+    if (relative !== undefined) relatives.push({ row: relative, journal: await journalOf(host, relative) });
   }
   return relatives;
+}
+
+async function stoppedAgents(
+  host: HostContext,
+  { copied, adopted }: Fork,
+  family: readonly RunWithJournal[],
+): Promise<Hazard[]> {
+  const spawns = copied.filter(({ kind, result }) => kind === "spawn" && adopted.some((handle) => handle === result));
+  const hazards = new Map<string, Hazard>();
+  for (const run of family) {
+    for (const spawn of await stoppedBy(host, run, spawns)) {
+      const key = keyOf(spawn);
+      const step = spawn.name || key;
+      const message = `the fork would continue with the agent of the step ${step}, but run ${run.row.runId} has stopped it`;
+      hazards.set(key, { key, message, advice: `fork at or before the step ${step} to get a new agent` });
+    }
+  }
+  return [...hazards.values()];
 }
 
 async function repeatedChildren(host: HostContext, { journal, step }: Fork, { copied }: Reuse): Promise<Hazard[]> {

@@ -182,7 +182,7 @@ export async function forkRun(
 ): Promise<Started> {
   const row = await requireRun(host, caller, args.runId);
   const parent = await readRunState(host.store, row);
-  const { source = parent.source, key } = args;
+  const { source = parent.source, key, overrides = [] } = args;
   const named = [...foldJournal(parent.journal)]
     .filter(([, entry]) => [args.step, stepNameOf(args.step)].includes(entry.name))
     .map(([step]) => step);
@@ -192,8 +192,8 @@ export async function forkRun(
   const step = named[0] ?? args.step;
   const journal = async (runId: string): Promise<readonly JournalEntry[]> => {
     const program = host.compile(parent.source, row.name, parent.pins.languageVersion);
-    const { journal: copied } = await planFork(program, parent, step, runId);
-    await assertSafeFork(host, { row, journal: parent.journal, step, copied, overrides: args.overrides ?? [] });
+    const { journal: copied, adopted } = await planFork(program, parent, step, runId);
+    await assertSafeFork(host, { row, journal: parent.journal, step, copied, adopted, overrides });
     return copied;
   };
   const inherited = await inheritedPosts(host.store, row);

@@ -1,0 +1,45 @@
+/** Finds the agents that a fork would continue with, although a run has already stopped them. */
+import { isObject } from "../../../shared/core/contract/json.ts";
+import { type JournalEntry, describeSteps, foldJournal } from "../../../shared/workflows/language/index.ts";
+import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
+import type { HostContext } from "../context.ts";
+import { readRunState } from "../store/programs.ts";
+
+export type RunWithJournal = { readonly row: RunRow; readonly journal: readonly JournalEntry[] };
+
+const field = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
+
+/** Returns those of the `spawn` steps whose agent this run has despawned, with a step or by ending. */
+export async function stoppedBy(
+  host: HostContext,
+  { row, journal }: RunWithJournal,
+  spawns: readonly JournalEntry[],
+): Promise<JournalEntry[]> {
+  const steps = [...foldJournal(journal).values()].filter(({ status }) => status === "ok");
+  const shared = spawns.filter((spawn) => steps.some(({ requestId }) => requestId === spawn.requestId));
+  if (shared.length === 0) return [];
+  const despawned = steps.some(({ kind }) => kind === "despawn") ? await despawnedIds(host, row) : [];
+  const stopped: JournalEntry[] = [];
+  for (const spawn of shared) {
+    // The program knows an agent by its first id, also if an earlier fork spawned it again.
+    const id = field(spawn.inherited?.result ?? spawn.result, "agent");
+    if (despawned.includes(id) || (await hasEndedWith(host, row, spawn))) stopped.push(spawn);
+  }
+  return stopped;
+}
+
+/** The journal has only a hash of each step's input, so this replays the run. */
+async function despawnedIds(host: HostContext, row: RunRow): Promise<unknown[]> {
+  const run = await readRunState(host.store, row);
+  const views = await describeSteps(host.compile(run.source, row.name, run.pins.languageVersion), run);
+  return views
+    .filter(({ entry }) => entry.kind === "despawn" && entry.status === "ok")
+    .map(({ input }) => field(input, "agent"));
+}
+
+/** A run that fails leaves its agents. Any other end despawns them, unless the run that spawned them goes on. */
+async function hasEndedWith({ table }: HostContext, { end }: RunRow, spawn: JournalEntry): Promise<boolean> {
+  if (end === undefined || end.state === "failed") return false;
+  const spawner = await table.read(String(field(spawn.external, "run")));
+  return spawner === undefined || (spawner.end !== undefined && spawner.end.at <= end.at);
+}
