@@ -58,7 +58,7 @@ export function registerSchedule(run: Command): void {
 
 const itemOf = (schedule: Schedule): Item => ({
   kind: "schedule",
-  ...withIsoTimestamps(schedule, "nextAt"),
+  ...withIsoTimestamps(schedule, "nextAt", "replacedAt"),
   failures: schedule.failures && withIsoTimestamps(schedule.failures, "firstAt", "lastAt"),
 });
 const nextOf = ({ nextAt }: Schedule): string => (nextAt === undefined ? "never" : isoTimestamp(nextAt));

@@ -31,7 +31,7 @@ export function waitText({ on, text, until }: Wait): string {
 const OVERDUE_MS = 60_000;
 
 export function scheduleStatus(
-  { nextAt, skipped, failures, lastRun, unread }: Result<"schedules">[number],
+  { nextAt, skipped, failures, replacedAt = 0, lastRun, unread }: Result<"schedules">[number],
   now: number,
 ): { state: string; detail?: string | undefined } {
   const notStarted = skipped && `The latest run did not start: ${skipped}`;
@@ -41,8 +41,11 @@ export function scheduleStatus(
   if (lastRun?.state === "paused")
     return { state: "paused", detail: `Its last run is paused: ${lastRun.error?.message}` };
   if (notStarted) return { state: "skipped", detail: notStarted };
+  const healthy = nextAt === undefined ? "ended" : "active";
+  if (lastRun !== undefined && lastRun.createdAt < replacedAt && failures === undefined)
+    return { state: healthy, detail: "Replaced since its last run" };
   if (lastRun?.state === "failed") return { state: "failing", detail: lastRun.error?.message };
   if (failures !== undefined && lastRun?.state !== "completed")
     return { state: "failing", detail: `Failures in a row: ${failures.count}` };
-  return { state: nextAt === undefined ? "ended" : "active", detail: lastRun?.error?.message };
+  return { state: healthy, detail: lastRun?.error?.message };
 }

@@ -55,10 +55,13 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
   };
   const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
   await replaceSchedule(host, caller, schedule, (current) => {
-    // A script that sets the same schedule on every deployment must not hide its failures.
-    const failures = current !== undefined && isSameProgram(current, row) ? current.failures : undefined;
-    if (current !== undefined || owned.length < MAX_PER_OWNER)
-      return { ...row, lastRunId: current?.lastRunId, failures };
+    if (current !== undefined) {
+      // A script that sets the same schedule on every deployment must not hide its failures.
+      const { lastRunId, failures, replacedAt } = current;
+      const history = isSameProgram(current, row) ? { failures, replacedAt } : { replacedAt: host.now() };
+      return { ...row, lastRunId, ...history };
+    }
+    if (owned.length < MAX_PER_OWNER) return row;
     throw notExecuted(ErrorCode.ResourceExhausted, `you already have ${MAX_PER_OWNER} schedules`, "delete one first");
   });
   return Schedule.parse(row);

@@ -41,6 +41,7 @@ export async function reportToSchedule(store: Store, row: RunRow, end: RunEnd): 
   if (wasStopped || end.continuedAs !== undefined) return;
   await updateSchedule(store, workflowKey.schedule(owner, schedule), (current) => {
     if (current === undefined || end.at <= (current.failures?.lastAt ?? 0)) return undefined;
+    if (row.createdAt < (current.replacedAt ?? 0)) return undefined;
     if (end.state === "completed") return current.failures && { ...current, failures: undefined };
     return { ...current, failures: addFailure(current, { at: end.at, code: end.error?.code, runId }) };
   });

@@ -269,7 +269,7 @@ export const ForkArgs = RunArgs.extend({
   /** Replaces the program. */
   source: z.string().optional(),
   key: label.optional(),
-  /** Keys of clean-ups and child runs that would otherwise make the host refuse the fork. */
+  /** Keys of clean-ups, child runs and spawns that would otherwise make the host refuse the fork. */
   overrides: added(3, z.array(stepKey).max(100)),
 });
 export type ForkArgs = z.infer<typeof ForkArgs>;
@@ -326,6 +326,8 @@ export const Schedule = z.object({
   skipped: z.string().optional(),
   /** Absent once a run has completed, or the program or its input has been changed. */
   failures: unlisted(ScheduleFailures),
+  /** When its program, input or budget was last replaced. Earlier runs do not count as its failures. */
+  replacedAt: unlisted(count),
   /** The budget of each run. */
   budget: unlisted(Budget),
 });
