@@ -184,7 +184,7 @@ function describeDecision(step: RunStep): StepText {
   return {
     state: "info",
     text: value["edited"] === true ? "Opened the worktree" : texts[verdict],
-    quote: choice ?? note,
+    quote: choice !== undefined && note !== undefined ? `${choice}\n${note}` : (choice ?? note),
     answeredBy: answer.by,
   };
 }

@@ -2,6 +2,7 @@
 import { hasOnlyOldFailures } from "../../contract/comparison-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { reserveAgents } from "../lib/manager.ts";
+import { logUnsentNote } from "../lib/notes.ts";
 import { endOf, paragraphs } from "../lib/text.ts";
 import { type Change, isEditedSince, removeWorktree } from "../lib/worktrees.ts";
 import { type Started, coderAt, spawnCoder, spawnReviewer } from "./agents.ts";
@@ -200,6 +201,7 @@ async function pickAttempt(
       const question = `Pick attempt ${index + 1}, and remove the others? From best to worst:\n${paragraphs(list, table)}`;
       const decision = await checkpoint("pick", question, { change: shown.change, choices });
       const { approved, choice, note } = answerOf(decision);
+      if (approved) logUnsentNote(note);
       if (approved && choice === VIEW_NEXT) continue;
       if (approved) return { picked: shown, others: attempts.filter((other) => other.index !== index) };
       assert(note !== null, "you picked no attempt");

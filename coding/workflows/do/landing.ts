@@ -3,13 +3,14 @@ import { hasOnlyOldFailures } from "../../contract/comparison-text.ts";
 import { findingLine } from "../../contract/review-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { landChange } from "../lib/land.ts";
+import { logUnsentNote } from "../lib/notes.ts";
 import { paragraphs, startOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { hasWorkingTests, mayHaveSecret } from "./evidence.ts";
 import { PullRequestEnded } from "./forge.ts";
 import { findHandEdits } from "./hand-edits.ts";
 import { type Delivery, type Job, type Outcome, setback, summaryOf } from "./job.ts";
-import { askAboutChange, askAboutSetback } from "./questions.ts";
+import { askAboutChange, askAboutSetback, noteIn } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 
 /** What allows a change to land: the reviewer's verdict, or the user's choice to land it despite a setback. */
@@ -26,6 +27,7 @@ export async function askToLand(job: Job, change: Change, review: Cotal.Verdict)
   // A secret cannot wait for a later decision: it would be pushed, or stay in the history after a later task removed it.
   if (isDecidedLater(job) && !mayHaveSecret(change) && !job.hasNewHandEdits) return undefined;
   const { approved, note, edits } = await askAboutChange(job, "accept", questionFor(job, change), { change, review });
+  if (approved) logUnsentNote(note);
   if (edits !== undefined && (approved || note === null)) return edits;
   if (approved) {
     job.hasNewHandEdits = false;
@@ -70,10 +72,11 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
       : "landing failed";
     const obstacle = setback(problem, [detail, ...conflicts].join("\n"), change);
     const decision = await askAboutSetback(job, obstacle, canLandUnsigned);
-    if (decision.kind === "note") return { ...setback("landing failed", detail), note: decision.note };
+    const note = noteIn(decision);
+    const edits = decision.kind === "retry" ? await findHandEdits(job, change) : undefined;
+    if (note !== null) return { ...setback("landing failed", detail), note };
     if (decision.kind === "edited") return decision.round;
     if (decision.kind === "land-anyway") isSigned = false;
-    const edits = decision.kind === "retry" ? await findHandEdits(job, change) : undefined;
     if (edits !== undefined) return edits;
   }
 }

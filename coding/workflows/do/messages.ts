@@ -41,6 +41,14 @@ async function readSignals({ inbox, decisions }: Job): Promise<void> {
   inbox.nextIndex = count + 1;
 }
 
+/** Gives the coder a note in its next turn, for an answer that starts no round by itself. */
+export function queueNote({ inbox, decisions }: Job, note: string | null): void {
+  if (note === null) return;
+  log("The coder gets your note in its next turn.");
+  decisions.push(noteText(note));
+  inbox.unread.push({ id: "note", text: note });
+}
+
 /** Has `takeTurn` prompt the coder with its unread messages. A turn that the user interrupts ends as blocked. */
 export async function turnWithMessages(
   job: Job,

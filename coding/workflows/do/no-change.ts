@@ -1,4 +1,5 @@
 /** Lets the user accept a task whose coder changed nothing, such as a question, or a task that only verifies something. */
+import { logUnsentNote } from "../lib/notes.ts";
 import { excerptOf } from "../lib/text.ts";
 import { type Change, tryToRemoveWorktree } from "../lib/worktrees.ts";
 import { stopAgents } from "./agents.ts";
@@ -25,7 +26,8 @@ export async function askAboutNoChange(job: Job, setback: Setback, change: Chang
     assert(note !== null, `you stopped the task, because ${problem}.\n${excerptOf(output, 600)}`);
     return { kind: "note", note };
   }
-  if (choice !== ACCEPT) return { kind: "retry" };
+  if (choice !== ACCEPT) return { kind: "retry", note };
+  logUnsentNote(note);
   const edits = await findHandEdits(job, change);
   if (edits !== undefined) return { kind: "edited", round: edits };
   await stopAgents([job.coder, job.reviewer]);

@@ -16,8 +16,9 @@ import {
   setback,
   summaryOf,
 } from "./job.ts";
+import { queueNote } from "./messages.ts";
 import { feedbackPrompt } from "./prompts.ts";
-import { askAboutSetback } from "./questions.ts";
+import { askAboutSetback, noteIn } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 
 /** Completes "The coder". */
@@ -73,7 +74,8 @@ async function readNews(job: Job, { pushed }: FollowedPullRequest, seen: readonl
     try {
       return await awaitFeedback(pushed.change, seen);
     } catch (error) {
-      await askAboutSetback(job, setback("the pull request cannot be read", asStepError(error).message));
+      const obstacle = setback("the pull request cannot be read", asStepError(error).message);
+      queueNote(job, noteIn(await askAboutSetback(job, obstacle)));
     }
   }
 }
@@ -137,7 +139,7 @@ async function askForMoreRounds(job: Job, feedback: string): Promise<string | nu
   const problem = `after ${job.rounds} rounds, the pull request has feedback`;
   const decision = await askAboutSetback(job, setback(problem, feedback));
   job.roundsLeft = job.task.maxRounds;
-  return decision.kind === "note" ? decision.note : null;
+  return noteIn(decision);
 }
 
 function reply(news: Feedback, text: string, quotes: readonly Quote[] = []): Promise<void> {

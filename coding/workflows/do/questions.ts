@@ -1,4 +1,5 @@
 /** Asks the user. A question is a checkpoint, which waits without a limit and survives restarts. */
+import { logUnsentNote } from "../lib/notes.ts";
 import { excerptOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { withdrawIfEnded } from "./forge.ts";
@@ -15,7 +16,7 @@ export type Answer = {
   readonly edits?: RoundStart | undefined;
 };
 export type Decision =
-  | { readonly kind: "retry" }
+  | { readonly kind: "retry"; readonly note: string | null }
   | { readonly kind: "land-anyway" }
   | { readonly kind: "edited"; readonly round: RoundStart }
   | { readonly kind: "note"; readonly note: string };
@@ -24,6 +25,11 @@ type QuestionOptions = { change?: Change; review?: Cotal.Verdict; choices?: read
 
 const RETRY = "retry";
 const LAND_ANYWAY = "land anyway";
+
+/** Returns what the user has written for the coder, with a retry or by itself. */
+export function noteIn(decision: Decision): string | null {
+  return decision.kind === "note" || decision.kind === "retry" ? decision.note : null;
+}
 
 export function answerOf(decision: Cotal.Decision<{ approved: boolean; choice?: string; note?: unknown }>): Answer {
   const { value } = decision;
@@ -90,8 +96,9 @@ export async function askAboutSetback(job: Job, setback: Setback, mayLand = fals
     : await askUser(job, "decide", question, { choices: [RETRY] });
   // A retry and a note each lead to a new round anyway.
   const startsRound = approved ? choice !== LAND_ANYWAY : note !== null;
+  if (!startsRound) logUnsentNote(note);
   if (edits !== undefined && !startsRound) return { kind: "edited", round: edits };
-  if (approved) return { kind: offersLanding && choice === LAND_ANYWAY ? "land-anyway" : "retry" };
+  if (approved) return offersLanding && choice === LAND_ANYWAY ? { kind: "land-anyway" } : { kind: "retry", note };
   assert(note !== null, `you stopped the task, because ${problem}.\n${excerptOf(output, 600)}`);
   return { kind: "note", note };
 }

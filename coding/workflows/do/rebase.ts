@@ -2,8 +2,9 @@
 import { asStepError } from "../lib/errors.ts";
 import { type Change, rebaseWork } from "../lib/worktrees.ts";
 import { type Job, setback } from "./job.ts";
+import { queueNote } from "./messages.ts";
 import { conflictsText, noteText } from "./prompts.ts";
-import { askAboutSetback } from "./questions.ts";
+import { askAboutSetback, noteIn } from "./questions.ts";
 
 /**
  * Returns what the coder must know afterwards, or empty text. Asks the user if it fails, as when the remote is down.
@@ -22,5 +23,6 @@ export async function rebase(job: Job, current: Change): Promise<string> {
     }
     const decision = await askAboutSetback(job, setback("the work cannot be rebased", reason));
     if (decision.kind === "note") return noteText(decision.note);
+    queueNote(job, noteIn(decision));
   }
 }

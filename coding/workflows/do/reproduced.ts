@@ -7,6 +7,7 @@
  */
 import { findingLine, isBlockingBug } from "../../contract/review-text.ts";
 import { tryOrExplain } from "../lib/findings.ts";
+import { logUnsentNote } from "../lib/notes.ts";
 import { endOf, excerptOf, paragraphs } from "../lib/text.ts";
 import { type Change, addFiles } from "../lib/worktrees.ts";
 import { type Job, type Outcome, type Reproduced, setback, setbackForUser, summaryOf } from "./job.ts";
@@ -92,6 +93,7 @@ async function askAboutDispute(
   }
   if (!approved) return { ...setback(problem, findingLine(finding), change), note };
   if (choice === DROP) {
+    logUnsentNote(note);
     disputed.finding = { ...finding, status: "overruled" };
     job.decisions.push(overruledText(finding));
     return edits;

@@ -5,7 +5,7 @@ import { type Permission, isDecidedLater, land } from "./landing.ts";
 import { offerLastingRule } from "./lasting-rule.ts";
 import { acceptableChange, askAboutNoChange } from "./no-change.ts";
 import { noteText, retryPrompt, revisionPrompt } from "./prompts.ts";
-import { askAboutSetback } from "./questions.ts";
+import { askAboutSetback, noteIn } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 import { withFullCheck } from "./testing.ts";
 
@@ -33,7 +33,7 @@ export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
   if (decision.kind === "delivered") return decision;
   if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
   if (decision.kind === "edited") return decision.round;
-  if (decision.kind === "retry" || shown.change === null) return retry(job, setback);
+  if (decision.kind === "retry" || shown.change === null) return retry(job, setback, noteIn(decision));
   const outcome = await land(job, shown.change, permissionDespite(shown));
   return outcome.kind === "setback" ? handleSetback(job, outcome) : outcome;
 }
@@ -63,11 +63,13 @@ async function reviseWithNote(job: Job, { problem, output }: Setback, note: stri
 }
 
 /** Tests the same work again, unless the coder has something to do first. */
-async function retry(job: Job, { change }: Setback): Promise<RoundStart> {
+async function retry(job: Job, setback: Setback, note: string | null): Promise<RoundStart> {
+  const { change, output } = setback;
   job.lastSetback = null;
   job.roundsLeft = job.task.maxRounds;
   // The user may have committed a fix meanwhile.
   const afterRebase = change === null ? "" : await rebase(job, change);
+  if (note !== null) return reviseWithNote(job, { ...setback, output: paragraphs(output, afterRebase) }, note);
   const needsCoder = afterRebase !== "" || job.work.status !== "done" || change?.files.length === 0;
   if (needsCoder) return { kind: "code", prompt: retryPrompt(job.task, afterRebase) };
   return { kind: "test", commitMessage: change?.evidence.message };

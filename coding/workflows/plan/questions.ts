@@ -1,5 +1,6 @@
 /** Asks the user about a plan. */
 import { asStepError } from "../lib/errors.ts";
+import { logUnsentNote } from "../lib/notes.ts";
 import { handleEvent, receiveEvent } from "./events.ts";
 import { type Plan, tasksIn, updateTasks } from "./state.ts";
 import { changesOf } from "./tasks.ts";
@@ -26,6 +27,7 @@ export async function askUser(
   }
   const answer: { approved?: boolean; choice?: string; note?: string } = first.value.value ?? {};
   const note = first.value.note ?? answer.note ?? "";
+  if (answer.approved === true) logUnsentNote(note.trim());
   return { approved: answer.approved === true, choice: answer.choice, note: note.trim() };
 }
 

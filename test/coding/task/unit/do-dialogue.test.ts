@@ -202,3 +202,17 @@ describe("a note", () => {
     expect(result).toMatchObject({ output: { landed: true } });
   });
 });
+
+describe("a note that comes with a retry", () => {
+  const decide = { result: { approved: true, choice: "retry", note: "Mind the gap" } };
+
+  test.each([
+    ["the coder is blocked", { code: [{ result: { status: "blocked" } }, DONE] }],
+    ["landing has failed", { land: [{ error: "locked" }, { result: { landed: true } }] }],
+  ])("reaches the coder and the reviewer if %s", async (_title, script) => {
+    const { prompts, result } = await simulate({ ...script, decide });
+    expect(prompts("code")[1]).toContain("The user writes: Mind the gap");
+    expect(prompts("review").at(-1)).toContain("Mind the gap");
+    expect(result).toMatchObject({ output: { landed: true, rounds: 2 } });
+  });
+});
