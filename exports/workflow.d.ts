@@ -142,6 +142,8 @@ declare namespace Cotal {
     readonly removed: number;
     /** How many commits the branch that the worktree started from has that the change lacks. */
     readonly behind: number;
+    /** The branch on which it would land, or into which its pull request would be merged. */
+    readonly target?: string;
     /** The address of the pull request that the worktree has taken over. */
     readonly pullRequest?: string;
     /** Paths in the worktree that Git ignores, and that the change therefore lacks. */

@@ -6,6 +6,7 @@ import { Change } from "./workspace.ts";
 import { MAX_PROMPT_LENGTH } from "../../shared/checkpoints/contract/shapes.ts";
 import { isObject } from "../../shared/core/contract/json.ts";
 import { keepStart } from "../../shared/core/contract/shorten.ts";
+import { printable } from "./printable.ts";
 
 export type Question = { readonly prompt: string; readonly change?: Change; readonly review?: Verdict };
 
@@ -26,7 +27,8 @@ export function questionIn(input: unknown): Question {
 /** Returns what follows the prompt: the evidence, and then the change, by which clients recognise the question. */
 export function questionSummary({ prompt, change, review }: Question): string {
   const ending = change === undefined ? "" : `\n\n${describeChange(change)}`;
-  const lines = describeEvidence(change?.evidence, review);
+  const target = change?.target === undefined ? [] : [`Target branch: ${printable(change.target)}`];
+  const lines = [...describeEvidence(change?.evidence, review), ...target];
   if (lines.length === 0) return ending;
   // The longest lines are shortened, so that none is dropped.
   const room = MAX_PROMPT_LENGTH - MIN_PROMPT_LENGTH - ending.length;

@@ -121,6 +121,8 @@ export const Change = ChangeRef.extend({
   removed: count,
   /** How many commits the branch that the worktree started from has that the change lacks. */
   behind: count,
+  /** The branch on which it would land, or into which its pull request would be merged. */
+  target: unlisted(z.string()),
   /** The address of the pull request that the worktree has taken over. */
   pullRequest: unlisted(z.string()),
   /** Present if `diff` was given an option other than `message`. */

@@ -126,7 +126,7 @@ function conflictInLand({ via, check }: JsonRecord): string | undefined {
  */
 const SHOWN_CHANGE: Field = {
   schema: z.object(Change.shape, CHANGE_HINT),
-  unhashed: new Set(["byName", "noTestLoads", "partly", "withoutBranches"]),
+  unhashed: new Set(["byName", "noTestLoads", "partly", "withoutBranches", "target"]),
 };
 
 export const CODING_STEPS: AddedSteps = {

@@ -32,6 +32,7 @@ import { questionAsker, takesKey } from "./questions.ts";
 import { application } from "../../extension.ts";
 import { loadStepViews } from "./load-step-views.ts";
 import type { StepViews } from "./step-views.ts";
+import { LOG_LIMIT_NOTICE, mayLackLines } from "../../../shared/workflows/contract/log-limit.ts";
 
 type ListOptions = OperatorFlag & {
   status?: RunState[];
@@ -184,6 +185,7 @@ function printTimeline(
       rows,
     ),
   );
+  if (mayLackLines(run.log)) out.note(LOG_LIMIT_NOTICE);
   for (const { text } of run.log) out.item({ kind: "log", text }, `log: ${indented(text, 5)}`);
   if (rows.length > 0) out.lines("");
   if (run.usage !== undefined) out.lines(...usageTable(run.usage), "");

@@ -8,6 +8,7 @@ import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts"
 import { type SentMessage, messageStages, wasInterrupted } from "./messages.ts";
 import type { Stage } from "./stage.ts";
 import { describeStep, plainLines, roleOf } from "./step-text.ts";
+import { LOG_LIMIT_NOTICE, mayLackLines } from "../../../shared/workflows/contract/log-limit.ts";
 
 /** What the managers report about the steps that are running. */
 export type LiveFacts = {
@@ -44,6 +45,8 @@ export function stagesOf({ run, steps, sent = [], live = NOTHING_LIVE }: RunFact
   });
   // The workflow logs why it starts another round.
   const ofLog = run.log.map(({ id, at, text }): Stage => ({ key: `log ${id}`, state: "info", text, startedAt: at }));
+  if (mayLackLines(run.log))
+    ofLog.unshift({ key: "log limit", state: "info", text: LOG_LIMIT_NOTICE, startedAt: run.log[0]?.at ?? 0 });
   const lastStart = steps.at(-1)?.startedAt ?? 0;
   const ofWaits = (hasEnded ? [] : (live.waits ?? [])).map(({ message, next }): Stage => ({
     key: `wait ${lastStart} ${message}`,

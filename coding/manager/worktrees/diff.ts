@@ -283,6 +283,7 @@ async function describe(worktrees: Worktrees, record: WorktreeRecord, { base, co
   const paths = changed.map((file) => file.path);
   const files = fitPaths(paths);
   const pullRequest = record.published?.url;
+  const target = record.isForReview === true ? undefined : record.target;
   const findPrepared = preparedFinder(record);
   const ignored = fitPaths(
     allIgnored.filter((entry) => findPrepared(entry) === undefined),
@@ -295,6 +296,7 @@ async function describe(worktrees: Worktrees, record: WorktreeRecord, { base, co
       ...(ignored.length > 0 && { ignored }),
       ...counts,
       behind,
+      ...(target && { target }),
       ...(pullRequest && { pullRequest }),
     },
     paths,

@@ -2,10 +2,10 @@
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Host } from "../../../shared/workflows/language/index.ts";
 import { LogRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { MAX_LOG_LINES } from "../../../shared/workflows/contract/log-limit.ts";
 import type { RunLogLine } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 
-const MAX_LINES = 100;
 const MAX_LINE_CHARACTERS = 500;
 const FLUSH_MS = 100;
 
@@ -22,7 +22,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
     const { value, revision } = (await workflow.read(key, LogRow)) ?? { value: { lines: [] }, revision: 0 };
     // Removes duplicates: a resumed run can log a line that is already stored.
     const lines = new Map([...value.lines, ...unsaved.splice(0)].map((line) => [`${line.id} ${line.text}`, line]));
-    await workflow.put(key, { lines: [...lines.values()].slice(-MAX_LINES) }, { ifRevision: revision });
+    await workflow.put(key, { lines: [...lines.values()].slice(-MAX_LOG_LINES) }, { ifRevision: revision });
   };
   const flush = (): Promise<void> => {
     clearTimeout(timer);
@@ -41,7 +41,7 @@ export function createRunLog({ store: { workflow }, telemetry }: HostContext, ru
       at,
       text: keepStart(text, MAX_LINE_CHARACTERS, `… [shortened from ${text.length} characters]`),
     });
-    if (unsaved.length > MAX_LINES) unsaved.shift();
+    if (unsaved.length > MAX_LOG_LINES) unsaved.shift();
     timer ??= setTimeout(() => void flush(), FLUSH_MS);
   };
   return { add, flush };

@@ -16,6 +16,7 @@ import { mayRetryCall } from "../../endpoints/client/retry.ts";
 import { compressSource } from "../source-encoding.ts";
 import { startOnce } from "./start-once.ts";
 import type { FollowOptions, RunEvent, Runs } from "./types.ts";
+import { LOG_LIMIT_NOTICE, mayLackLines } from "../contract/log-limit.ts";
 
 const DEADLINE_MS = 30_000;
 /**
@@ -123,6 +124,7 @@ async function* follow(runs: Runs, runId: string, options: FollowOptions): Async
     changedAfter = position;
     const lines = run.log.filter(({ id }) => !logged.has(id));
     logged = new Set(run.log.map(({ id }) => id));
+    if (mayLackLines(lines)) yield { kind: "log", text: LOG_LIMIT_NOTICE };
     // Merge steps and log lines by time. A log line has the time at which the previous step ended, which is often when
     // the next one starts. Adding 0.5 ms sorts that start after the line.
     const events = [

@@ -176,7 +176,7 @@ test("a denied change stays on its branch, where a fork continues", async () => 
   const approvals = approvalsOf(space.session);
   await expect.poll(() => approvals.list(), POLL).toHaveLength(1);
   const [asked] = await approvals.list();
-  expect(asked?.approval?.prompt).toMatch(/^Land it\?\n\n1 file changed.*\n {2}denied\.json/);
+  expect(asked?.approval?.prompt).toMatch(/^Land it\?\nTarget branch: main\n\n1 file changed.*\n {2}denied\.json/);
   await approvals.deny(present(asked), { note: "Not yet." });
   expect(await runs.result(runId)).toMatchObject({ output: "Not yet." });
   expect(existsSync(join(space.workspace, "denied.json"))).toBe(false);
