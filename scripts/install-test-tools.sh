@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 files=$(cat)
 exec 3>&1 >&2
 
-CHROMIUM_TESTS='^test/(browser/|site/.*\.long\.|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
+CHROMIUM_TESTS='^test/((coding/)?browser/|site/.*\.long\.|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
 GITEA_TESTS='^test/(coding|container|deploy|package|webhooks)/.*\.(slow|long)\.'
 LANGUAGE_TESTS='^test/(coding/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
 A2A_FRAMEWORK_TESTS='^test/agents/a2a/.*\.long\.'

@@ -14,6 +14,12 @@ const STEP_OF_PLAN = /\/fanOut:workers#\d+\/b:[^/]+\/child:task#\d+$/;
 export const isTaskRun = ({ name, parent }: { name: string; parent?: { step: string } | undefined }): boolean =>
   name === TASK_WORKFLOW || STEP_OF_PLAN.test(parent?.step ?? "");
 
+export type TaskInput = Record<string, unknown> & { readonly task: string; readonly commitMessage: string };
+
+/** Whether a run's input is that of a single task, as `cotal do`, a trigger or a plan writes it. */
+export const isTaskInput = (input: unknown): input is TaskInput =>
+  isObject(input) && typeof input["task"] === "string" && typeof input["commitMessage"] === "string";
+
 const MAX_TASK_LENGTH = 200;
 
 /** Returns the first line of the `task` in a run's input, or the title of the task's `issue`. */

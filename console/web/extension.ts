@@ -2,7 +2,7 @@
 import type { FunctionComponent } from "preact";
 import type { Approval } from "../../shared/sdk/index.ts";
 import type { Run } from "../../shared/workflows/client/index.ts";
-import type { Me } from "./data/api.ts";
+import type { Me, Result } from "./data/api.ts";
 import type { Live } from "./data/live.ts";
 
 /** Where the application's work would run. With an `obstacle`, none can start. */
@@ -17,6 +17,8 @@ export type WebApplication = {
   readonly ApprovalView: FunctionComponent<{ id: string; live: Live<Approval[]> }>;
   /** Shown above any other question. */
   readonly BeforeQuestion: FunctionComponent<{ item: Approval }>;
+  /** Says which answers to such a question pass on the user's note, if not all do. A denial is then called "Send note". */
+  readonly aboutNote: (item: Approval) => string | undefined;
   /** Shows an agent's tool call that edits a file. */
   readonly ToolCall: FunctionComponent<{ text: string }>;
   /** Whether `RunDetails` shows a run's progress, so that its timeline is folded. */
@@ -24,6 +26,9 @@ export type WebApplication = {
   /** Whether `RunDetails` also shows what a run waits for. */
   readonly showsWaits: (run: Run) => boolean;
   readonly RunDetails: FunctionComponent<{ run: Run }>;
+  /** Whether the application wrote a run's input, so that its own `RunAgain` edits it. */
+  readonly isOwnInput: (input: unknown) => boolean;
+  readonly RunAgain: FunctionComponent<{ runId: string; program: Result<"program"> }>;
   /** Returns `undefined` until the place is known, and `null` if the space has none. */
   readonly useStartPlace: (me: Me) => StartPlace | null | undefined;
   readonly StartForm: FunctionComponent<{ place: StartPlace }>;

@@ -15,7 +15,7 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^services\/serving\//, ["serving"]],
   [/^services\/a2a\/|^services\/delivery\/publications\//, ["a2a"]],
   [/^(?:launcher|shared\/local)\//, ["launcher", "spaces"]],
-  [/^(?:cli\/|coding\/)?console\//, ["console", "browser"]],
+  [/^(?:cli\/|coding\/)?console\//, ["console", "browser", "coding/browser"]],
   [
     /^(?:deploy|(?:coding\/)?cli\/deployment|launcher\/container)\/|^(?:Dockerfile|docker-compose\.yml|include\.yml)$/,
     ["deploy", "container"],

@@ -36,10 +36,11 @@ const SOLO = "**/*.solo.long.test.ts";
 const SLOW_LONG = "**/*.slow.long.test.ts";
 /** Folders whose tests use the installed package, a release or a real agent program. */
 const RELEASE = "test/{package,agent-programs,upgrade}";
+const BROWSER = "test/{browser,coding/browser}";
 const CONTAINER = "test/container";
 /** Three brokers with two of each daemon, whose tests fail if a request times out. */
 const CLUSTER = "test/cluster";
-const OWN_PROJECTS = [`${CLUSTER}/**`, `${RELEASE}/**`, "test/browser/**", `${CONTAINER}/**`];
+const OWN_PROJECTS = [`${CLUSTER}/**`, `${RELEASE}/**`, `${BROWSER}/**`, `${CONTAINER}/**`];
 /** Slow files whose subject includes leases, evictions or what a user sees, and which keep production timings. */
 const TIMED_NAMES =
   "test/{**/*{crash,cluster,kills,primary,cli-stack,service-liveness,evictions,narrowing,-ends,cli-login,store-upgrade,repair}*,{bench/*,docs,daemon,**/unit}/*}";
@@ -101,7 +102,7 @@ const PROJECTS = {
   "slow-long": { ...slow, env: shortTimings, ...files(`test/${SLOW_LONG}`, TIMED_LONG, `${CLUSTER}/**`) },
   "timed-long": { ...slow, env: LOCAL_ENV, ...files(TIMED_LONG, `${CLUSTER}/**`) },
   release: { ...installed, env: BROKER_ENV, ...files(`${RELEASE}/${SLOW}`) },
-  browser: { ...installed, env: shortTimings, ...files(`test/browser/${SLOW}`) },
+  browser: { ...installed, env: shortTimings, ...files(`${BROWSER}/${SLOW}`) },
   long: {
     group: GROUPS.long,
     ...admitted,

@@ -30,6 +30,8 @@ export type Evidence = {
   /** Sentences that the user must confirm before approving. */
   readonly objections: readonly string[];
   readonly message: string | undefined;
+  /** The branch that the change is for. */
+  readonly target: string | undefined;
   /** The note with which the previous version of the change was denied. */
   readonly previousNote: string | undefined;
 };
@@ -121,6 +123,7 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
       ...(warnings.length > 1 ? [`The change has ${warnings.length} warnings.`] : warnings.map(({ text }) => text)),
     ],
     message: observed.at(-1)?.message ?? textOf(commit?.input, "message"),
+    target: textOf(commit?.result, "target"),
     previousNote: textOf(before.findLast((step) => changeOf(step)?.worktree === change.worktree)?.result, "note"),
   };
 }

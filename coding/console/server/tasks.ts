@@ -3,13 +3,16 @@ import { z } from "zod";
 import { configuredRepositories } from "../../cli/task/repository.ts";
 import { parseTask } from "../../cli/task/task.ts";
 import { agentsOf } from "../../client/agents.ts";
+import { isTaskInput } from "../../contract/task.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 import { RepositoryName } from "../../../shared/agents/contract/repository-name.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
+import { RunArgs, StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { TASK_MESSAGES } from "../../cli/project-messages.ts";
 import { projectClient } from "../../../console/server/project.ts";
 import { procedure } from "../../../console/server/api/procedure.ts";
+import { withTaskText } from "./task-again.ts";
 
 const askProject = projectClient(TASK_MESSAGES);
 
@@ -46,6 +49,15 @@ export const TASKS = {
       const { args, plan, notes } = await prepareRepositoryTask(login, { task: parseTask(task), ...options });
       const { runId } = await runsOf(login.session).start({ ...args, key });
       return { runId, plan, notes };
+    },
+  ),
+  /** Starts a new run with an earlier task's stored program and options. */
+  runTaskAgain: procedure(
+    RunArgs.extend({ task: z.string(), key: StartArgs.shape.key }),
+    async ({ session, author }, { runId, task, key }) => {
+      const { name, program } = await runsOf(session).get(runId, { program: true });
+      if (program === undefined || !isTaskInput(program.input)) throw badRequest(`run ${runId} is not a task`);
+      return runsOf(session).start({ ...program, name, input: withTaskText(program.input, task, await author()), key });
     },
   ),
 };

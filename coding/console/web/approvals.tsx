@@ -70,7 +70,10 @@ export function ChangeCard({ item }: { item: Approval }): VNode {
         {review && <span class={`badge ${review.tests.tone}`}>Tests: {review.tests.title.toLowerCase()}</span>}
         {review && <span class={`badge ${review.verdict.tone}`}>Reviewer: {review.verdict.title.toLowerCase()}</span>}
         {review && review.warnings.length > 0 && <span class="badge warn">Warnings: {review.warnings.length}</span>}
-        <span class="muted size">{summary?.[1]}</span>
+        <span class="muted size">
+          {summary?.[1]}
+          {review?.target && <Revealed text={`, for ${review.target}`} />}
+        </span>
         <a class="button primary" href={pathOf("approvals", item.id)}>
           Review change
         </a>

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
+import { MAX_NOTE_LENGTH } from "../../../shared/checkpoints/contract/long-note.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useAction, useQuery } from "../data/live.ts";
@@ -19,6 +20,7 @@ import { HeldCallFacts } from "./requester.tsx";
 import { forWhom } from "../../../shared/checkpoints/contract/for-whom.ts";
 
 const MAX_SHOWN = 100;
+const NOTE_OF_PERMISSION = "The agent gets your note only if you choose Deny.";
 
 /** Returns the run that asks for the approval. Any endpoint can write `details`, so only the workflow host's count. */
 export function runOf({ endpoint, approval: { details } }: Approval): { runId: string; workflow: string } | undefined {
@@ -95,21 +97,25 @@ function QuestionCard({ item }: { item: Approval }): VNode {
   const action = useAction();
   const run = runOf(item);
   const choices = choicesOf(item);
-  const [hasNote, setHasNote] = useState(false);
+  const [note, setNote] = useState("");
+  const hasNote = note !== "";
+  const excess = note.length - MAX_NOTE_LENGTH;
   const isPermission = endpoint === "manager";
+  const aboutNote = isPermission ? NOTE_OF_PERMISSION : application?.aboutNote(item);
+  const goesOnWithNote = choices !== undefined || (run !== undefined && aboutNote !== undefined);
   const ToolCall = application && approval.prompt.includes('\nFile "') ? application.ToolCall : ToolCallText;
   // The buttons do not submit, so that Enter in a field cannot approve by accident.
   const answer = ({ target, detail: clicks }: MouseEvent, deny: boolean, choice?: string): void => {
     const { form } = target as HTMLButtonElement;
     // Ignore the second click of a double click, which may land on the next approval.
-    if (form === null || clicks > 1 || (!deny && !form.reportValidity())) return;
+    if (form === null || clicks > 1 || excess > 0 || (!deny && !form.reportValidity())) return;
     const values = valuesOf(form);
     action.run(() =>
       call("answer", {
         endpoint,
         token,
         deny,
-        note: values("note"),
+        note: note || undefined,
         value: deny ? undefined : choice === undefined ? answerOf(schema, values) : { choice },
       }),
     );
@@ -134,18 +140,24 @@ function QuestionCard({ item }: { item: Approval }): VNode {
       )}
       <SchemaFields schema={schema} />
       {whyOnlyDeny && <p class="notice warn">You can only deny it: {whyOnlyDeny}.</p>}
-      <Problem error={action.error} />
+      {hasNote && aboutNote && (
+        <p class="notice warn" role="status">
+          {aboutNote}
+        </p>
+      )}
+      <Problem
+        error={excess > 0 ? { message: `your note is ${excess.toLocaleString()} characters too long` } : action.error}
+      />
       <div class="row">
         <input
           class="grow"
           name="note"
           aria-label="Note"
           placeholder="Note (optional)"
-          maxLength={2000}
-          onInput={(event) => setHasNote(event.currentTarget.value.trim() !== "")}
+          onInput={(event) => setNote(event.currentTarget.value.trim())}
         />
         <button type="button" class="danger" aria-disabled={action.isBusy} onClick={(event) => answer(event, true)}>
-          {choices === undefined ? "Deny" : hasNote ? "Send note" : "Stop"}
+          {hasNote && goesOnWithNote ? "Send note" : choices === undefined ? "Deny" : "Stop"}
         </button>
         {(whyOnlyDeny ? [] : (choices ?? [undefined])).map((choice, index) => (
           <button

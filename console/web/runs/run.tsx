@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { budgetWarnings, describeSpent } from "../../../shared/workflows/contract/budget-text.ts";
+import { LOG_LIMIT_NOTICE, mayLackLines } from "../../../shared/workflows/contract/log-limit.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Run } from "../../../shared/workflows/client/index.ts";
 import { ApprovalCard, runOf } from "../approvals/approvals.tsx";
@@ -115,6 +116,7 @@ type ActionsProps = { title: string; run: Run & Outcome; program: Result<"progra
 function Actions({ title, run, program }: ActionsProps): VNode {
   const { runId, state, endedAt } = run;
   const action = useAction();
+  const Again = application?.isOwnInput(program?.input) === true ? application.RunAgain : RunAgain;
   return (
     <>
       <Header title={title} detail={<Badge state={stateText(run)} />}>
@@ -123,7 +125,7 @@ function Actions({ title, run, program }: ActionsProps): VNode {
             Resume
           </button>
         )}
-        {program && <RunAgain runId={runId} program={program} />}
+        {program && <Again runId={runId} program={program} />}
         {endedAt === undefined && (
           <DialogButton
             title="Cancel run"
@@ -273,7 +275,10 @@ function Tabs({ run, steps, program }: Props): VNode {
       )}
       {tab === "log" &&
         (run.log.length > 0 ? (
-          <pre>{run.log.map(({ at, text }) => `${clock(at)}  ${text}\n`)}</pre>
+          <>
+            {mayLackLines(run.log) && <p class="notice neutral">{LOG_LIMIT_NOTICE}</p>}
+            <pre>{run.log.map(({ at, text }) => `${clock(at)}  ${text}\n`)}</pre>
+          </>
         ) : (
           <Empty icon="runs" title="The log is empty">
             Call <code>log(…)</code> in the program to write to it.

@@ -4,17 +4,19 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Failure, type Result, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
-import { navigate, pathOf } from "../data/router.ts";
 import { Choices, Loaded, Problem } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
 import { INPUT_FORMATS, type InputFormat, formatInput, parseInput } from "./input.ts";
+import { useStartOnce } from "./start-once.ts";
 
 const EXAMPLE = 'const answer = await checkpoint("ship", "Ship it?");\ncotal.output(answer.value);\n';
 const PREVIEW_CHARACTERS = 200;
 
 export function StartRun(): VNode {
+  const startOnce = useStartOnce();
   const start = async (values: Values): Promise<void> => {
+    if (values("format") === undefined) throw new Error("the form is still loading");
     const file = values("workflow");
     // The file is read again, because it may have been edited while the form was open.
     const program =
@@ -22,8 +24,7 @@ export function StartRun(): VNode {
         ? { source: values("source") ?? "", name: values("name") }
         : await call("workflowSource", { file });
     const input = inputOf(values, program.source);
-    const { runId } = await call("startRun", { ...program, input, budget: values("budget"), key: values("key") });
-    navigate(pathOf("runs", runId));
+    await startOnce((key) => call("startRun", { ...program, input, budget: values("budget"), key }));
   };
   return (
     <DialogButton title="Start run" confirm="Start" tone="primary" onSubmit={start}>
@@ -34,10 +35,9 @@ export function StartRun(): VNode {
 
 export function RunAgain({ runId, program }: { runId: string; program: Result<"program"> }): VNode {
   const source = program.files.map((each) => each.source).join("\n");
-  const start = async (values: Values): Promise<void> => {
-    const started = await call("runAgain", { runId, input: inputOf(values, source), key: values("key") });
-    navigate(pathOf("runs", started.runId));
-  };
+  const startOnce = useStartOnce();
+  const start = (values: Values): Promise<void> =>
+    startOnce((key) => call("runAgain", { runId, input: inputOf(values, source), key }));
   return (
     <DialogButton title="Run again" confirm="Start" onSubmit={start}>
       <p class="muted">
@@ -141,11 +141,8 @@ function ProgramFields({ source, onChange }: { source: string; onChange: (source
 
 function InputFields({ source, initial }: { source: string; initial?: unknown }): VNode {
   const [{ text, format }, set] = useState(() => formatInput(initial));
-  // An idempotency key, so that submitting again after a lost reply finds the same run.
-  const [key] = useState(() => crypto.randomUUID());
   return (
     <>
-      <input type="hidden" name="key" value={key} />
       <input type="hidden" name="format" value={format} />
       <Field label="Input" hint="optional; plain text or JSON">
         <textarea

@@ -4,12 +4,13 @@ import { useRef } from "preact/hooks";
 import type { Run, RunStep } from "../../../shared/workflows/client/index.ts";
 import { call } from "../data/api.ts";
 import { type Live, useLive } from "../data/live.ts";
-import { navigate, pathOf } from "../data/router.ts";
+import { pathOf } from "../data/router.ts";
 import { Badge, Facts, Json, Loaded, Problem } from "../ui/elements.tsx";
 import { money } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 import { agentPath, stepPath } from "./links.ts";
 import { Excerpt, type Files, type Mark } from "./source.tsx";
+import { useStartOnce } from "./start-once.ts";
 import { PROGRAM_KEY, type Row, waitsFor } from "./steps.ts";
 
 /** A step is loaded only once it has been selected this long, because the workflow host replays the run to do so. */
@@ -43,8 +44,10 @@ export function StepPanel({ run, rows, row, live, files, mark }: Props): VNode {
   const title = row.name ?? row.kind;
   const isProgram = row.key === PROGRAM_KEY;
   const setback = isProgram ? rows.findLast((each) => each.setback !== undefined) : undefined;
-  const fork = async (): Promise<void> =>
-    navigate(pathOf("runs", (await call("forkRun", { runId: run.runId, step: row.key })).runId));
+  const startOnce = useStartOnce();
+  // A refused fork uses up its key too, so each step has its own.
+  const fork = (): Promise<void> =>
+    startOnce((key) => call("forkRun", { runId: run.runId, step: row.key, key: `${key}-${row.index}` }));
   return (
     <section class="card stack panel" aria-label="Step details">
       <div class="row">

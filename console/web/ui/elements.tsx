@@ -168,7 +168,7 @@ export function Choices({ label, options, value, onChange }: ChoicesProps): VNod
   return (
     <div class="choices" role="group" aria-label={label}>
       {Object.entries(options).map(([key, text]) => (
-        <button key={key} aria-pressed={key === value} onClick={() => onChange(key)}>
+        <button key={key} type="button" aria-pressed={key === value} onClick={() => onChange(key)}>
           {text}
         </button>
       ))}

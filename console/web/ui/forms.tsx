@@ -54,7 +54,7 @@ export function DialogButton({ icon, ...props }: DialogProps & { icon?: Componen
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button class={props.tone} aria-label={props.title} onClick={() => setOpen(true)}>
+      <button type="button" class={props.tone} aria-label={props.title} onClick={() => setOpen(true)}>
         {icon ?? props.title}
       </button>
       {isOpen && <Dialog {...props} onClose={() => setOpen(false)} />}

@@ -8,7 +8,7 @@ import type { Checkpoint, CheckpointResponse } from "./shapes.ts";
 
 /** At three bytes a character, this fits in a request together with the short note. */
 export const MAX_LONG_NOTE_LENGTH = 16_000;
-const MAX_NOTE_LENGTH = 2000;
+export const MAX_NOTE_LENGTH = 2000;
 
 export function denialWith(text: string): CheckpointResponse {
   const note = text.toWellFormed();

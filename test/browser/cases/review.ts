@@ -114,7 +114,7 @@ export function reviewCases(): void {
     await own.reload();
     expect(await own.getByLabel("Comment on SCRIPTED.md:1").inputValue()).toBe(comment);
     await click(own, "Approve");
-    await expectText(own, ".decision", "Approving discards your comments");
+    await expectText(own, ".decision", "The coder will not get what you wrote");
     await click(own, "Go back");
 
     rmSync(inRoot("testing"));

@@ -1,7 +1,11 @@
 /** Approves a change, or denies it with the user's comments. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { MAX_LONG_NOTE_LENGTH, denialWith } from "../../../../shared/checkpoints/contract/long-note.ts";
+import {
+  MAX_LONG_NOTE_LENGTH,
+  MAX_NOTE_LENGTH,
+  denialWith,
+} from "../../../../shared/checkpoints/contract/long-note.ts";
 import type { Approval } from "../../../../shared/sdk/index.ts";
 import { choicesOf } from "../../../../console/web/approvals/approvals.tsx";
 import { SchemaFields, answerOf } from "../../../../console/web/approvals/schema-form.tsx";
@@ -10,6 +14,7 @@ import { useAction } from "../../../../console/web/data/live.ts";
 import { Problem } from "../../../../console/web/ui/elements.tsx";
 import { capitalise } from "../../../../console/web/ui/format.ts";
 import { valuesOf } from "../../../../console/web/ui/forms.tsx";
+import { passesNote } from "../notes.ts";
 import { type Draft, noteOf, writtenComments } from "./comments.ts";
 
 type Props = {
@@ -35,9 +40,16 @@ export function Decision({ item, draft, warnings, onNote, onAnswered }: Props): 
   const labelOf = (verb: Verb): string => (verb === "deny" ? denial[note === "" ? 0 : 1] : labels[verb]) ?? "";
   const cautionsOf = (verb: Verb): string[] => {
     if (verb === "deny") return note === "" ? [NO_NOTE] : [];
+    const isUnsent = note !== "" && !passesNote(choices?.[verb]);
+    const unsent = `The coder will not get what you wrote. To send it, go back and choose ${labelOf("deny")}.`;
     // Only the workflow knows which choices accept the change, so each but a retry is taken to.
-    const discards = `${choices ? "This" : "Approving"} discards your comments on lines.`;
-    return [...(choices?.[verb] === "retry" ? [] : warnings), ...(count > 0 ? [discards] : [])];
+    return [...(choices?.[verb] === "retry" ? [] : warnings), ...(isUnsent ? [unsent] : [])];
+  };
+  const noteWith = (verb: number): string | undefined => {
+    const text = passesNote(choices?.[verb]) ? note : draft.note.trim();
+    if (text.length <= MAX_NOTE_LENGTH) return text || undefined;
+    const message = `with ${labelOf(verb)}, a note may have ${MAX_NOTE_LENGTH.toLocaleString()} characters`;
+    throw Object.assign(new Error(message), { next: `shorten it, or choose ${labelOf("deny")}` });
   };
   const asked = confirming !== undefined && cautionsOf(confirming).length > 0 ? confirming : undefined;
   const excess = note.length - MAX_LONG_NOTE_LENGTH;
@@ -56,7 +68,7 @@ export function Decision({ item, draft, warnings, onNote, onAnswered }: Props): 
         verb === "deny"
           ? denialWith(note)
           : {
-              note: draft.note.trim() || undefined,
+              note: noteWith(verb),
               value: choices ? { choice: choices[verb] } : answerOf(schema, valuesOf(form)),
             };
       await call("answer", { endpoint, token, ...response });

@@ -99,7 +99,8 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
   );
 }
 
-function Overview({ question, change, usage, tests, verdict, warnings, message, reports, previousNote }: Facts): VNode {
+function Overview(facts: Facts): VNode {
+  const { question, change, target, usage, tests, verdict, warnings, message, reports, previousNote } = facts;
   const { base, commit, files, moreFiles, added, removed, behind, ignored = [] } = change;
   const [subject = change.branch, ...body] = message?.split("\n") ?? [];
   const texts = {
@@ -113,6 +114,7 @@ function Overview({ question, change, usage, tests, verdict, warnings, message, 
           <Revealed text={subject} />
         </h2>
         <p class="muted">
+          {target !== undefined && <Revealed text={`Target branch: ${target} · `} />}
           {plural(files.length + moreFiles, "file")} · <Counts added={added} removed={removed} /> ·{" "}
           <span class="mono">{`${base.slice(0, 8)}..${commit.slice(0, 8)}`}</span>
           {behind > 0 && ` · ${plural(behind, "commit")} behind the branch that it started from`}

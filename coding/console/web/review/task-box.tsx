@@ -5,6 +5,7 @@ import { useSaved } from "../../../../console/web/conversations/saved.ts";
 import { type Me, type Result, call } from "../../../../console/web/data/api.ts";
 import { useAction, useLive } from "../../../../console/web/data/live.ts";
 import { pathOf } from "../../../../console/web/data/router.ts";
+import { explainUsedKey } from "../../../../console/web/runs/start-once.ts";
 import "../styles/task.css";
 import { Facts, Problem, withCode } from "../../../../console/web/ui/elements.tsx";
 import { capitalise } from "../../../../console/web/ui/format.ts";
@@ -80,11 +81,11 @@ function TaskForm({ project, repositories }: Props): VNode {
       setStarted(undefined);
       const draft = { task, key, ...(files.length > 0 && { files }) };
       if (repositories !== undefined && repository === "") throw new Error("Choose a repository.");
-      setStarted(
-        await (repositories === undefined
+      const starting =
+        repositories === undefined
           ? call("startTask", { ...draft, sandbox, ...(mode !== "task" && { approve: mode }) })
-          : call("startRepositoryTask", { ...draft, repository, result })),
-      );
+          : call("startRepositoryTask", { ...draft, repository, result });
+      setStarted(await explainUsedKey(starting, () => setTask(task)));
       setTask("", []);
     });
   };
