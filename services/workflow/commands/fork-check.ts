@@ -16,7 +16,7 @@ import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { isOverridden, overrideFlag } from "./repeats.ts";
-import { type RunWithJournal, stoppedBy } from "./stopped-agents.ts";
+import { type RunWithJournal, promptedAgents, stoppedBy } from "./stopped-agents.ts";
 
 const MAX_LISTED = 10;
 
@@ -43,7 +43,7 @@ export async function assertSafeFork(host: HostContext, fork: Fork): Promise<voi
   const found = [
     ...(await undoneSteps(host, fork, family, reuse)),
     ...(await repeatedChildren(host, fork, reuse)),
-    ...(await stoppedAgents(host, fork, family)),
+    ...(await stoppedAgents(host, fork, family, reuse)),
   ];
   const hazards = found.filter(({ key }) => !isOverridden(key, fork.overrides));
   const [first] = hazards;
@@ -121,11 +121,13 @@ async function stoppedAgents(
   host: HostContext,
   { copied, adopted }: Fork,
   family: readonly RunWithJournal[],
+  reuse: Reuse,
 ): Promise<Hazard[]> {
+  const prompted = promptedAgents(family, reuse.copied);
   const spawns = copied.filter(({ kind, result }) => kind === "spawn" && adopted.some((handle) => handle === result));
   const hazards = new Map<string, Hazard>();
   for (const run of family) {
-    for (const spawn of await stoppedBy(host, run, spawns)) {
+    for (const spawn of await stoppedBy(host, run, spawns, prompted)) {
       const key = keyOf(spawn);
       const step = spawn.name || key;
       const message = `the fork would continue with the agent of the step ${step}, but run ${run.row.runId} has stopped it`;

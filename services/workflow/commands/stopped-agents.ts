@@ -9,11 +9,22 @@ export type RunWithJournal = { readonly row: RunRow; readonly journal: readonly 
 
 const field = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 
-/** Returns those of the `spawn` steps whose agent this run has despawned, with a step or by ending. */
+/** Returns the names of the agents that these runs prompted in steps other than the `reused` ones, which are request ids. */
+export function promptedAgents(runs: readonly RunWithJournal[], reused: ReadonlySet<string | undefined>): Set<unknown> {
+  const steps = runs.flatMap(({ journal }) => journal);
+  const prompts = steps.filter(({ kind, requestId }) => (kind === "turn" || kind === "ask") && !reused.has(requestId));
+  return new Set(prompts.map(({ external }) => field(external, "agent")));
+}
+
+/**
+ * Returns those of the `spawn` steps whose agent this run has despawned, with a step or by ending. A run that completed
+ * shows what the rest of its program needs, so its end counts only for an agent that is among the `prompted`.
+ */
 export async function stoppedBy(
   host: HostContext,
   { row, journal }: RunWithJournal,
   spawns: readonly JournalEntry[],
+  prompted: ReadonlySet<unknown>,
 ): Promise<JournalEntry[]> {
   const steps = [...foldJournal(journal).values()].filter(({ status }) => status === "ok");
   const shared = spawns.filter((spawn) => steps.some(({ requestId }) => requestId === spawn.requestId));
@@ -23,7 +34,8 @@ export async function stoppedBy(
   for (const spawn of shared) {
     // The program knows an agent by its first id, also if an earlier fork spawned it again.
     const id = field(spawn.inherited?.result ?? spawn.result, "agent");
-    if (despawned.includes(id) || (await hasEndedWith(host, row, spawn))) stopped.push(spawn);
+    const mayBeNeeded = row.end?.state !== "completed" || prompted.has(field(spawn.external, "name"));
+    if (despawned.includes(id) || (mayBeNeeded && (await hasEndedWith(host, row, spawn)))) stopped.push(spawn);
   }
   return stopped;
 }
