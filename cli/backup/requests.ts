@@ -1,4 +1,4 @@
-/** Backs up and restores requests, threads and A2A tasks. Their rows name sequences of messages, which a restore keeps. */
+/** Backs up and restores requests, threads, read marks and A2A tasks. Their rows name sequences of messages, which a restore keeps. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { Line, type Manifest, damagedBackup } from "../../shared/backup/format.ts";
 import { readLinesIfSaved } from "../../shared/backup/lines.ts";
@@ -16,6 +16,8 @@ import { readDelivery } from "../../shared/messaging/contract/message.ts";
 import { isControlPart } from "../../shared/requests/contract/status.ts";
 import {
   A2aTaskRow,
+  READ_MARKS_TTL_SECONDS,
+  ReadMarksRow,
   RequestRow,
   type Sender,
   THREAD_TTL_SECONDS,
@@ -28,8 +30,9 @@ export const REQUESTS_FILE = "requests.jsonl";
 
 /** Requests come last, so that every request of a saved task or thread is saved too. */
 export async function* requestLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
-  for (const filter of [recordFilter("a2atask"), recordFilter("thread"), recordFilter("request")]) {
-    for await (const entry of currentRows(nc, spaceNames(space).bucket.records, filter)) yield lineOf(entry);
+  const { records } = spaceNames(space).bucket;
+  for (const kind of ["readmarks", "a2atask", "thread", "request"] as const) {
+    for await (const entry of currentRows(nc, records, recordFilter(kind))) yield lineOf(entry);
   }
 }
 
@@ -54,6 +57,8 @@ function restoredRow(value: unknown, plan: Plan): { row: object; ttlSeconds: num
   }
   const task = A2aTaskRow.safeParse(value).data;
   if (task !== undefined) return { row: withNewSender(task), ttlSeconds: a2aTaskTtlSeconds(task) };
+  const marks = ReadMarksRow.safeParse(value).data;
+  if (marks !== undefined) return { row: withNewSender(marks), ttlSeconds: READ_MARKS_TTL_SECONDS };
   const thread = ThreadRow.safeParse(value).data;
   if (thread === undefined) return undefined;
   const row = { ...withNewSender(thread), agentUid: newUid(thread.agent, thread.agentUid) };

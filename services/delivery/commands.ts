@@ -48,6 +48,7 @@ export function deliveryHandlers({
     ...anycast.handlers,
     request: (args, { caller }) => requests.handle(args, caller),
     conversation: (args, { caller }) => requests.handleConversation(args, caller),
+    "own-state": (args, { caller }) => requests.handleOwnState(args, caller),
     requester: (args) => requests.handleRequester(args),
     "requests-waiting": ({ minAgeMs }) => requests.findWaiting(minAgeMs),
     "evict-principals": async ({ principals }) => ({ principals: await checker.evict(principals) }),

@@ -15,6 +15,7 @@ import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
 import { CONVERSATION_LIMITS } from "../../shared/requests/contract/conversations.ts";
+import { MAX_READ_MARKS_BYTES } from "../../shared/requests/contract/own-state.ts";
 import { REQUEST_LIMITS } from "../../shared/requests/contract/requests.ts";
 import { REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
 
@@ -36,6 +37,7 @@ function maxRequestBytes(command: string): number {
   if (DAEMON_ONLY.has(command) || ERASURES.has(command) || command === "publication-set") return Infinity;
   if (command === "request") return MAX_MEMBER_REQUEST_BYTES + REQUEST_LIMITS.contentBytes;
   if (command === "conversation") return MAX_MEMBER_REQUEST_BYTES + CONVERSATION_LIMITS.entryBytes;
+  if (command === "own-state") return MAX_MEMBER_REQUEST_BYTES + MAX_READ_MARKS_BYTES;
   return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
 }
 
@@ -50,6 +52,7 @@ const LANES = [
   ["requests", commandSet("request")],
   ["requesters", commandSet("requester")],
   ["conversations", commandSet("conversation")],
+  ["own-state", commandSet("own-state")],
   // The operator must get through while callers fill the lane of requests.
   ["request-admin", REQUEST_ADMIN],
   // An erasure holds its slot for minutes.

@@ -40,6 +40,7 @@ const RECORD_FAMILIES = [
   "username",
   "request",
   "thread",
+  "readmarks",
   "a2atask",
   "publication",
   "rolelimits",

@@ -1,10 +1,11 @@
-/** The rows of requests, threads, A2A tasks and roles' limits, in the records bucket. All but the last have a TTL. */
+/** The rows of requests, threads, read marks, A2A tasks and roles' limits, in the records bucket. All but the last have a TTL. */
 import { z } from "zod";
 import { type Principal, dotForm } from "../core/contract/principals.ts";
 import { recordKey } from "../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "./contract/a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./contract/answer-schema.ts";
 import { RoleLimits } from "./contract/caller-limits.ts";
+import { ReadMark } from "./contract/own-state.ts";
 import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget, shortDigest } from "./contract/requests.ts";
 import { Requester } from "./contract/requester.ts";
 import { Usage } from "./contract/usage.ts";
@@ -68,7 +69,7 @@ export const RequestRow = z.looseObject({
   unsent: Content.optional(),
   /** The content of a role's request, from then on, so that it can move to another holder or be retried. An answer removes it. */
   content: Content.optional(),
-  /** Set if its role had `keepsText` when it was sent. An answer then leaves `content`. */
+  /** Set if its sender gave `keepText`, or its role had `keepsText`. An answer then leaves `content`. */
   keepsContent: z.boolean().optional(),
   /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent if unknown. */
   files: z.array(z.string()).optional(),
@@ -191,6 +192,14 @@ export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): 
   const openMs = end === undefined ? Math.max(0, expiresAt - now) : 0;
   return Math.ceil((openMs + REQUEST_LIMITS.resultRetentionMs) / 1000);
 }
+
+/** The mark that has been unchanged for longest comes first. */
+export const ReadMarksRow = z.looseObject({ v: z.literal(1), sender: Sender, marks: z.array(ReadMark) });
+export type ReadMarksRow = z.infer<typeof ReadMarksRow>;
+
+export const readMarksKey = ({ owner, actor }: Principal): string => recordKey("readmarks", { owner, actor });
+
+export const READ_MARKS_TTL_SECONDS = 365 * 86_400;
 
 /** A role whose limits have been removed keeps its row. */
 export const RoleLimitsRow = RoleLimits.extend({

@@ -49,6 +49,7 @@ describe("cotal up", () => {
           "history",
           "members",
           "own-dms",
+          "own-state",
           "pending",
           "principal-liveness",
           "proof",

@@ -30,6 +30,7 @@ type Options = FileOption &
     readonly jsonSchema?: string;
     readonly timeout?: number;
     readonly idempotencyKey?: string;
+    readonly keepText?: boolean;
   };
 
 /** These need a recorded result, which a plain role request lacks. */
@@ -58,6 +59,7 @@ export function registerAsk(program: Command): void {
     .option("--json-schema <json>", "a JSON Schema that the answer must match, or @FILE")
     .option("--timeout <time>", "let the request expire after this time (default: 1d)", lifetimeOption("--timeout"))
     .option("--idempotency-key <key>", "a repeat with the same key sends nothing, and gets the same result")
+    .option("--no-keep-text", "let the space delete the text of a role's request once it is answered")
     .addOption(
       new Option(
         "--plain",
@@ -98,8 +100,9 @@ async function ask(
     if (options.plain === true) return sendPlain(session, out, who, text);
     const to = await findTarget(target, session, out, who);
     const { content } = await withFiles(session, text, destinationOf(to), options.file);
-    const { thread, timeout: timeoutMs, idempotencyKey } = options;
-    const request = await session.request(to, content, { thread, schema, jsonSchema, timeoutMs, idempotencyKey });
+    const { thread, timeout: timeoutMs, idempotencyKey, keepText } = options;
+    const terms = { thread, schema, jsonSchema, timeoutMs, idempotencyKey, keepText };
+    const request = await session.request(to, content, terms);
     if ((options.wait ?? options.stream ?? options.save) !== undefined)
       return waitAndPrint(session, request, out, options);
     const { id } = request;

@@ -137,7 +137,7 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     starterOf(context, sender, name),
     "agent" in to ? currentLifecycle(context, to.agent) : undefined,
     confirmPublication(context, args.publication, sender, to),
-    "role" in to && context.roleKeepsText(to.role),
+    "role" in to && (args.keepText === true || context.roleKeepsText(to.role)),
   ]);
   const id = requestIdFor(caller.principal, args.key);
   const createdAt = Date.now();

@@ -7,6 +7,7 @@ import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
 import type { ConversationArgs, ConversationPage } from "../../../shared/requests/contract/conversations.ts";
+import type { OwnStateAnswer, OwnStateArgs } from "../../../shared/requests/contract/own-state.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
@@ -23,6 +24,7 @@ import { Fairness } from "./fairness.ts";
 import { readLifecycles, withOwnLookups } from "./lifecycles.ts";
 import { createLookup, keepIndexing } from "./lookup/lookup.ts";
 import { OpenRequests } from "./open-requests.ts";
+import { handleOwnState } from "./own-state/command.ts";
 import { hasOnlineHolder } from "./presence.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { monitorHealth } from "./health/monitor.ts";
@@ -39,6 +41,7 @@ import { handleRequester } from "./requester.ts";
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
   readonly handleConversation: (args: ConversationArgs, caller: Caller) => Promise<ConversationPage>;
+  readonly handleOwnState: (args: OwnStateArgs, caller: Caller) => Promise<OwnStateAnswer>;
   readonly handleRequester: (args: RequesterArgs) => Promise<RequesterAnswer>;
   readonly findWaiting: FindWaiting;
   readonly operatorHandlers: HandlerTable;
@@ -115,6 +118,7 @@ export function trackRequests(
   return {
     handle: (args, caller) => handleRequest(withOwnLookups(context), args, caller),
     handleConversation: (args, caller) => handleConversation(context, args, caller),
+    handleOwnState: (args, caller) => handleOwnState(context, args, caller),
     handleRequester: (args) => handleRequester(withOwnLookups(context), args),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,

@@ -8,6 +8,7 @@ import { phaseOf } from "./state.ts";
 
 export const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
 const BEHIND_THREAD = "it waits for an earlier request of its thread";
+const NO_HOLDER = "nobody has its role, so it waits for the first holder";
 /** A client need not publish its presence. */
 const OFFLINE = "no agent that can take it shows as online";
 const PAUSED = "its agent is paused";
@@ -47,6 +48,7 @@ async function whyUnavailable(space: Space, target: RequestTarget): Promise<stri
   // Without a ledger, a role's holders are unknown.
   if ("role" in target && space.isOpen) return undefined;
   const addresses = "role" in target ? await holdersOf(space, target.role) : [target.agent];
+  if (addresses.length === 0) return NO_HOLDER;
   let reason = OFFLINE;
   for (const address of addresses) {
     const presence = await presenceOf(space, address);

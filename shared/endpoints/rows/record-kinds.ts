@@ -69,6 +69,8 @@ export const RECORD_KINDS = Object.freeze({
   request: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The open requests of an actor's thread, and the agent that has its conversation. The row has a TTL. */
   thread: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** What an actor has read in the console. The row has a TTL. */
+  readmarks: { tokens: ["owner", "actor"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A role's limits for each caller. `id` is the role. */
   rolelimits: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The requests or the run of an actor's A2A task. The row has a TTL. */

@@ -4,6 +4,7 @@ import { AnycastStatus } from "./anycast.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { ConversationArgs, ConversationPage } from "../../requests/contract/conversations.ts";
+import { OwnStateAnswer, OwnStateArgs } from "../../requests/contract/own-state.ts";
 import {
   RequestCommandArgs,
   RequestCommandAnswer,
@@ -17,7 +18,7 @@ import { RequesterAnswer, RequesterArgs } from "../../requests/contract/requeste
 export const DELIVERY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
-  revision: 9,
+  revision: 10,
   commands: [
     write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
       callers: ["provisioner", "auth-server"],
@@ -34,6 +35,7 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("request", RequestCommandArgs, RequestCommandAnswer, { callers: ["agent"], isRecent: true }),
     write("conversation", ConversationArgs, ConversationPage, { callers: ["agent"], isRecent: true }),
+    write("own-state", OwnStateArgs, OwnStateAnswer, { callers: ["agent"], isRecent: true }),
     // Tells a service whom a call is for.
     read("requester", RequesterArgs, RequesterAnswer, {
       callers: ["agent", "unattended-service", "workflow", "supervisor"],

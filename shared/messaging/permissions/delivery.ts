@@ -68,6 +68,7 @@ function requestRows({ space }: ServeScope): Row[] {
   return [
     pub(store, kvKey(records, recordFilter("request")), "the state of requests"),
     pub(store, kvKey(records, recordFilter("thread")), "the order of requests in threads"),
+    pub(store, kvKey(records, recordFilter("readmarks")), "what each actor has read"),
     pub(store, kvKey(records, recordFilter("rolelimits")), "the limits of roles for each caller"),
     pub(store, kvKey(records, recordFilter("a2atask")), "the tasks of A2A callers"),
     pub(store, kvKey(records, recordFilter("erased")), "watch for late replies to erased requests"),

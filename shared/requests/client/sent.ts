@@ -61,7 +61,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
       options.idempotencyKey === undefined ? Promise.reject(thrown) : throwUnlessSentBefore(link, id, thrown);
     const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS).catch(checkKey);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
-    const { publication, madeFor } = options;
+    const { publication, madeFor, keepText } = options;
     const trace = { traceparent: options.traceparent, tracestate: options.tracestate };
     const args = parseArgs({
       op: "send",
@@ -75,6 +75,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
       parent,
       madeFor,
       publication,
+      keepText,
       ...trace,
     });
     const uploaded = await uploadAll(session(), files, to).catch(checkKey);

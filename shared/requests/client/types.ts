@@ -33,6 +33,8 @@ export type RequestOptions = {
   readonly files?: readonly FileToSend[] | undefined;
   /** The request expires after this time. Default: one day. Maximum: seven days. */
   readonly timeoutMs?: number | undefined;
+  /** Keeps the text of a role's request as long as its result, for the console and the operator. Default: until it is answered. */
+  readonly keepText?: boolean | undefined;
   /** A repeat with the same key sends nothing, and returns the same request. Use it to continue after a restart. */
   readonly idempotencyKey?: string | undefined;
   /**

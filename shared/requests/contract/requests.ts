@@ -106,6 +106,8 @@ export const SendRequestArgs = z.object({
   tracestate: unlisted(Tracestate),
   /** The A2A publication through which the request came. */
   publication: unlisted(Name),
+  /** Keeps the content of a role's request as long as its result. */
+  keepText: unlisted(z.boolean()),
 });
 export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 

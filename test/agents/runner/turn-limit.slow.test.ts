@@ -70,5 +70,5 @@ test("a persona's own limit counts requests, and their callers learn why they wa
   await agent.runner.call("resume", {});
   expect(await toRole.result()).toMatchObject({ state: "answered" });
   const unheld = await caller.request({ role: "nobody" }, "hi");
-  expect((await unheld.status()).text).toBe("no agent that can take it shows as online");
+  expect((await unheld.status()).text).toBe("nobody has its role, so it waits for the first holder");
 });

@@ -213,6 +213,7 @@ describe("the kinds of records", () => {
       "taskwork id.kind.token manager daemon false",
       "request owner.actor.id delivery daemon false",
       "thread owner.actor.id delivery daemon false",
+      "readmarks owner.actor delivery daemon false",
       "rolelimits id delivery daemon false",
       "a2atask owner.actor.id delivery daemon false",
       "erased owner.actor.id delivery daemon false",

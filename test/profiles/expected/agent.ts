@@ -70,6 +70,7 @@ export function agent(who: Who): Expected[] {
           "own-dms",
           "file-write",
           "conversation",
+          "own-state",
           "requester",
           "request",
           "goal",

@@ -107,6 +107,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "username",
             "request",
             "thread",
+            "readmarks",
             "a2atask",
             "publication",
             "rolelimits",

@@ -605,6 +605,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "own-dms",
           "file-write",
           "conversation",
+          "own-state",
           "requester",
           "request",
           "goal",

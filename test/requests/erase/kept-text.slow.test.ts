@@ -21,7 +21,7 @@ const shownText = async (id: string, where = space) =>
 
 /** Returns once the role's queue has forgotten the request. */
 async function ask(role: string, text: string): Promise<string> {
-  const { id, state } = (await space.json("ask", role, text, "--wait")).at(-1);
+  const { id, state } = (await space.json("ask", role, text, "--wait", "--no-keep-text")).at(-1);
   expect(state).toBe("answered");
   const queued = async () =>
     (await searchStreams(space, text.split("-")[0])).filter((place) => place.includes(".svc."));

@@ -22,4 +22,9 @@ export const WIDENINGS: readonly Widening[] = [
     rights: ["pub ep.one.delivery.requester.OWNER.ACTOR.UID.*"],
     reason: "It names a requester only to whoever has been given a reference to the work, as a service is.",
   },
+  {
+    given: ["pub ep.one.delivery.request.OWNER.ACTOR.UID.*"],
+    rights: ["pub ep.one.delivery.own-state.OWNER.ACTOR.UID.*"],
+    reason: "An actor gets only the requests that it has sent itself, and its own read marks.",
+  },
 ];

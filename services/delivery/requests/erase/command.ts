@@ -23,6 +23,7 @@ import { type RequestContext, readRequest, readRequestByRef } from "../context.t
 import { lookupKey, threadKeys } from "../lookup/lookup.ts";
 import { holderOf } from "../move.ts";
 import { takerOf } from "../position.ts";
+import { eraseReadMarks } from "../own-state/read-marks.ts";
 import { endRequest } from "../settle.ts";
 import { agentsOf, hasStarted, phaseOf } from "../state.ts";
 import { advance } from "../threads.ts";
@@ -103,6 +104,7 @@ async function begin(context: RequestContext, selection: Selection, answer: Requ
   answer.runs = tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : []));
   answer.removed.requests += await buryExpiredRequests(context, sender, isEverything ? "all" : threads);
   countRounds(answer, await removeRoundsOfSender(context, selection));
+  if (isEverything) await eraseReadMarks(context, sender);
 }
 
 function countRounds(answer: RequestEraseAnswer, count: number): void {
