@@ -6,7 +6,7 @@ import { AgentList } from "./agents/list.tsx";
 import { ApprovalView } from "./approvals/approval.tsx";
 import { Approvals } from "./approvals/approvals.tsx";
 import { Conversations } from "./conversations/conversations.tsx";
-import { Account, removeDrafts } from "./conversations/saved.ts";
+import { Account, hasDrafts, removeDrafts } from "./conversations/saved.ts";
 import { type Me, type Result, signOut } from "./data/api.ts";
 import { type Live, staleQueries, useQuery } from "./data/live.ts";
 import { currentUrl } from "./data/router.ts";
@@ -148,6 +148,7 @@ function StaleBanner({ me }: { me: Me }): VNode | null {
 }
 
 function leave(): void {
+  if (hasDrafts() && !confirm("Signing out deletes your unsent drafts in this browser. Sign out?")) return;
   removeDrafts();
   void signOut();
 }

@@ -59,20 +59,19 @@ test("a thread has its first message as its name, and links to a tree that still
   await expectText(page, ".request-texts", QUESTION);
 });
 
-test("erasing a request also removes the browser's copy, here or once its thread is shown", async () => {
-  expect(await storedInBrowser()).toContain(QUESTION);
+test("an erased request leaves its thread, and the browser has stored no copy", async () => {
   await click(page, "Erase");
   await click(page.getByRole("dialog"), "Erase permanently");
   await expectText(page, ".request-texts", "Erased.");
-  await expect.poll(storedInBrowser).not.toContain(QUESTION);
+  await page.getByRole("link", { name: "Conversations" }).click();
+  await page.getByRole("link", { name: "And order 18?" }).click();
+  await expectText(page, ".message", "This request has been erased.");
 
   const [followUp] = (await space.json("task", "list", "--role", "lead")).filter(({ state }) => state === "answered");
   await space.run("task", "erase", String(followUp["id"]), "--yes");
-  expect(await storedInBrowser()).toContain("And order 18?");
-  await page.getByRole("link", { name: "Conversations" }).click();
-  await page.getByRole("link", { name: "Erased request" }).click();
-  await expect.poll(storedInBrowser).not.toContain("order 18");
-  expect(await page.innerText("main")).not.toMatch(/order 1[78]/i);
+
+  await expectText(page, ".empty", "No requests in this thread");
+  expect(`${await page.innerText("main")} ${await storedInBrowser()}`).not.toMatch(/order 1[78]/i);
 });
 
 test("a draft survives a change of role, and the chosen role's answer appears as it is written", async () => {
@@ -101,6 +100,16 @@ test("a draft survives a change of role, and the chosen role's answer appears as
   await expectMarkupAsText(".ask-box h2");
   await page.getByRole("link", { name: "New thread" }).click();
   expect(await page.getByLabel("Role").inputValue()).toBe("triage");
+});
+
+test("a managed agent answers a request that is only a file", async () => {
+  await page.getByLabel("Role").selectOption("policy");
+  await page.locator("input[type=file]").setInputFiles({ name: "b.txt", buffer: Buffer.from("b"), mimeType: "" });
+  await expectText(page, ".attachments", "b.txt");
+
+  await click(page, "Send");
+
+  await expectText(page, ".answer .badge", "answered");
 });
 
 test("someone who is not the operator gets the answer, without the tree", async () => {

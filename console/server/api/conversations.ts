@@ -14,13 +14,14 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { dataIn, filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
-import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
+import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
+import type { ArtifactPart, Part } from "../../../shared/messaging/contract/parts.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";
 import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
 import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
-import { AnycastNotice } from "../../../shared/messaging/contract/anycast.ts";
+import { createNoticeVerifier } from "../../../shared/messaging/client/takes/notices.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 
 export type Message = {
   readonly seq: number;
@@ -34,6 +35,14 @@ export type Message = {
   readonly files: readonly ArtifactPart[];
   readonly otherParts: readonly unknown[];
   readonly replyTo: string | undefined;
+};
+
+export type DirectMessage = Message & {
+  /** The other party. */
+  readonly peer: string;
+  /** Set if it is one of the user's requests, or a reply to one. */
+  readonly requestId: string | undefined;
+  readonly thread: string | undefined;
 };
 
 const seq = z.int().min(0);
@@ -74,12 +83,15 @@ export const CONVERSATIONS = {
   ),
   directMessages: procedure(z.object({ fromSeq: seq }), async ({ session }, { fromSeq }) => {
     const page = await readDirectMessages(session, fromSeq);
-    const messages = page.messages.map((item) => ({
-      ...messageOf(session, item),
-      peer: item.from.id === session.me.id ? item.to : item.from.id,
-      // Every request to a role causes one, so the page does not count these as unread.
-      isTakenNotice: AnycastNotice.safeParse(dataIn(item.parts)).data?.cotalAnycastNotice.event === "taken",
-    }));
+    const messages = (await withoutNotices(session, page.messages)).map((item): DirectMessage => {
+      const isOwn = item.from.id === session.me.id;
+      return {
+        ...messageOf(session, item),
+        peer: isOwn ? item.to : item.from.id,
+        requestId: requestIdOf(isOwn ? item.id : item.replyTo),
+        thread: item.contextId,
+      };
+    });
     return { ...page, messages };
   }),
   send: procedure(
@@ -106,6 +118,13 @@ export const CONVERSATIONS = {
   }),
 };
 
+/** The delivery service's notices say who has taken a request to a role, which its thread shows. An imitation stays. */
+async function withoutNotices<T extends InboxItem>(session: Session, items: readonly T[]): Promise<T[]> {
+  const { verify } = createNoticeVerifier(async () => (await session.space()).daemons);
+  const verified = await Promise.all(items.map((item) => new Promise<InboxItem>((resolve) => verify(item, resolve))));
+  return items.filter((_, index) => !("notice" in (verified[index] ?? {})));
+}
+
 /** A person who is offline can be mentioned too. */
 async function peersAndPeople(session: Session): Promise<{ id: string; name: string; role?: string | undefined }[]> {
   const people = Object.entries(knownNames(session)).map(([owner, name]) => ({ id: `${owner}.${PERSON_ACTOR}`, name }));
@@ -122,6 +141,9 @@ async function mayRead(session: Session, channel: string): Promise<boolean> {
   }
 }
 
+export const otherPartsIn = (parts: readonly Part[]): Part[] =>
+  parts.filter((part) => part.kind !== "text" && part.kind !== "artifact" && !isControlPart(part));
+
 export function messageOf(session: Session, item: InboxItem): Message {
   const { owner } = session.me.principal;
   return {
@@ -132,7 +154,7 @@ export function messageOf(session: Session, item: InboxItem): Message {
     at: item.ts,
     text: item.text,
     files: filesIn(item.parts),
-    otherParts: item.parts.filter((part) => part.kind !== "text" && part.kind !== "artifact" && !isControlPart(part)),
+    otherParts: otherPartsIn(item.parts),
     replyTo: item.replyTo,
   };
 }

@@ -14,12 +14,13 @@ export const REQUESTS = {
       to: RequestTarget,
       thread: z.string(),
       key: z.string(),
-      text: z.string().min(1),
+      text: z.string(),
       files: z.array(ArtifactPart),
     }),
     async ({ session }, args) => {
-      const options = { thread: args.thread, idempotencyKey: args.key };
-      return (await session.request(args.to, [text(args.text), ...args.files], options)).id;
+      const options = { thread: args.thread, idempotencyKey: args.key, keepText: true };
+      const parts = args.text.trim() === "" ? args.files : [text(args.text), ...args.files];
+      return (await session.request(args.to, parts, options)).id;
     },
   ),
   request: procedure(byId, async (login, { id }): Promise<RequestView> => ({

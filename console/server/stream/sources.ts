@@ -7,12 +7,14 @@ import { refOf } from "../../../shared/agents/client/agents.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { AFTER_ALL_REQUESTS } from "../../../shared/requests/contract/own-state.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { DAEMON_STATES } from "../api/daemons.ts";
 import { HEALTH } from "../api/health.ts";
+import { OWN_STATE } from "../api/own-state.ts";
 import { OUTCOMES } from "../application.ts";
 import { REQUEST_ADMIN } from "../api/request-admin.ts";
 import { REQUEST_PROBLEMS } from "../api/request-problems.ts";
@@ -47,6 +49,8 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   delivery: deliverySource,
   erasures: ({ login }) => polled(2000, () => readErasureMark(login.session)),
   request: requestSource,
+  "own-requests": ownRequestsSource,
+  "read-marks": ({ login }) => polled(3000, () => OWN_STATE.readMarks(login, {})),
   // A request that changes becomes the first of the list.
   "all-requests": ({ login }) =>
     polled(2000, async () => (await REQUEST_ADMIN.requestList(login, { limit: 1 })).requests),
@@ -120,6 +124,21 @@ function requestTreeSource({ login }: SourceContext, id: string): Source {
       return tree;
     },
   );
+}
+
+function ownRequestsSource({ login }: SourceContext): Source {
+  let cursor: number | undefined;
+  let version = 0;
+  return polled(1000, async () => {
+    if (cursor !== undefined) {
+      const page = await OWN_STATE.ownRequests(login, { cursor, limit: 1 });
+      ({ cursor } = page);
+      if (page.requests.length === 0) return version;
+      version += 1;
+    }
+    ({ cursor } = await OWN_STATE.ownRequests(login, { cursor: AFTER_ALL_REQUESTS }));
+    return version;
+  });
 }
 
 function runsSource({ login }: SourceContext): Source {

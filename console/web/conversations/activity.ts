@@ -1,25 +1,51 @@
-/** Follows the posts and direct messages that the user may read, and which of them are unread. */
+/** Follows the user's posts, direct messages and threads, and which of them are unread. */
 import { createContext } from "preact";
 import { useContext, useMemo, useRef } from "preact/hooks";
+import type { ReadMark } from "../../../shared/requests/contract/own-state.ts";
+import type { DirectMessage } from "../../server/api/conversations.ts";
+import type { SentRequest } from "../../server/api/own-state.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, refresh, useLive } from "../data/live.ts";
-import { useShownReplies } from "../requests/threads.ts";
+import { useMarksFromBrowser, useTextsFromBrowser } from "../migrations/browser-storage.ts";
+import { type SentRequests, useSentRequests } from "../requests/sent.ts";
+import { type Thread, groupThreads } from "../requests/threads.ts";
 import { type DirectMessages, type Target, useDirectMessages } from "./messages.ts";
-import { useSaved } from "./saved.ts";
-import { ALL, type Entry, type Marks, type Unread, countUnread, isCovered, markKey, withMark } from "./unread.ts";
+import { type ReadMarks, useReadMarks } from "./read-marks.ts";
+import {
+  ALL,
+  type Entry,
+  type Marks,
+  RESULT_MS,
+  type Unread,
+  countUnread,
+  isCovered,
+  markName,
+  marksToAdd,
+  threadMarks,
+  unreadResults,
+} from "./unread.ts";
 
 type Posts = Result<"posts">;
 
 export type Activity = {
   readonly posts: Live<Posts>;
   readonly direct: Live<DirectMessages>;
+  readonly sent: Live<SentRequests>;
+  readonly marks: ReadMarks;
+  /** Undefined until all requests have loaded. */
+  readonly threads: readonly Thread[] | undefined;
+  /** The direct messages that no thread shows. Undefined until that is known. */
+  readonly messages: readonly DirectMessage[] | undefined;
   readonly hasLoaded: Readonly<Record<Target["kind"], boolean>>;
   /** There are posts older than `posts`, and they may be unread. */
   readonly hasUnchecked: boolean;
   readonly checkOlder: () => void;
   readonly unread: readonly Unread[];
   readonly unreadIn: (target: Target) => Unread | undefined;
-  readonly markRead: (target: Target, upToSeq?: number) => void;
+  readonly unreadOf: (thread: Thread) => readonly SentRequest[];
+  /** Without `isRead`, it marks the whole conversation. */
+  readonly markRead: (target: Target, isRead?: (entry: Entry) => boolean) => void;
+  readonly markThreadRead: (thread: Thread) => void;
   readonly markAllRead: () => void;
 };
 
@@ -27,15 +53,78 @@ export type Activity = {
 const STEP = { posts: 5000, requests: 40 };
 /** An open page drops its oldest posts once it has this many more than the user asked for. */
 const MAX_EXTRA = 15_000;
-const NO_MARKS: Marks = {};
+const NO_MARKS: Marks = new Map();
 
 export const ActivityContext = createContext<Activity | undefined>(undefined);
 export const useActivity = (): Activity => useContext(ActivityContext) as Activity;
 
 export function useActivitySource(me: Me): Activity {
-  const [marks, setMarks] = useSaved("read", NO_MARKS);
+  const marks = useReadMarks();
+  const { posts, hasUnchecked, checkOlder } = usePosts(marks.data?.get(markName({ kind: "chat", to: ALL })));
+  const direct = useDirectMessages();
+  const sent = useSentRequests();
+  const { threads, messages } = useThreads(me, sent, direct.data?.messages);
+  useMarksFromBrowser(threads);
+  return useMemo(() => {
+    const entries = marks.data === undefined ? [] : [...postEntries(posts.data), ...directEntries(messages ?? [], me)];
+    const known = marks.data ?? NO_MARKS;
+    const unread = countUnread(entries, known);
+    const unreadOf: Activity["unreadOf"] = (thread) => (marks.data ? unreadResults(thread, marks.data) : []);
+    const markRead: Activity["markRead"] = (target, isRead = () => true) =>
+      marks.add(marksToAdd(known, entries, target, isRead));
+    return {
+      posts,
+      direct,
+      sent,
+      marks,
+      threads,
+      messages,
+      hasLoaded: {
+        chat: marks.data !== undefined && posts.data !== undefined,
+        dm: marks.data !== undefined && messages !== undefined && direct.data?.hasMore === false,
+      },
+      hasUnchecked,
+      checkOlder,
+      unread: [...unread.values()],
+      unreadIn: (target) => unread.get(markName(target)),
+      unreadOf,
+      markRead,
+      markThreadRead: (thread) => marks.add(threadMarks(thread.id, unreadOf(thread))),
+      markAllRead: () => {
+        for (const kind of ["chat", "dm"] as const) markRead({ kind, to: ALL });
+        marks.add(threadMarks(ALL, threads?.flatMap(unreadOf) ?? []));
+      },
+    };
+  }, [posts, direct, sent, marks, threads, messages]);
+}
+
+/** If the requests cannot be read, their replies are shown as direct messages. */
+function useThreads(
+  me: Me,
+  { data, error }: Live<SentRequests>,
+  direct: readonly DirectMessage[] | undefined,
+): Pick<Activity, "threads" | "messages"> {
+  const requests = useTextsFromBrowser(data?.isLoading === false ? data.requests : undefined);
+  const grouped = useMemo(() => requests && groupThreads(requests, direct ?? [], me.id), [requests, direct]);
+  return { threads: grouped?.threads, messages: direct && (grouped?.messages ?? (error && direct)) };
+}
+
+const postEntries = (data: Posts | undefined): Entry[] =>
+  (data?.posts ?? []).map(({ channel, mention, ...rest }) => ({ ...rest, kind: "chat", to: channel, note: mention }));
+
+/** The answer to an expired request returns from its thread, and must not become unread by that. */
+const directEntries = (messages: readonly DirectMessage[], me: Me): Entry[] =>
+  messages
+    .filter(({ requestId, at }) => requestId === undefined || at > Date.now() - RESULT_MS)
+    .map((note) => ({ kind: "dm", to: note.peer, seq: note.seq, at: note.at, isOwn: note.from === me.id, note }));
+
+/** It loads no posts from before `allRead`, the mark of all channels. */
+function usePosts(allRead: ReadMark | undefined): Pick<Activity, "posts" | "hasUnchecked" | "checkOlder"> {
+  // The mark can arrive during a load.
+  const latestMark = useRef(allRead);
+  latestMark.current = allRead;
   const hasUnchecked = ({ posts: [oldest], olderUpToSeq }: Posts): boolean =>
-    olderUpToSeq !== undefined && !(oldest && isCovered(oldest, marks[markKey({ kind: "chat", to: ALL })]));
+    olderUpToSeq !== undefined && !(oldest && isCovered(oldest, latestMark.current));
   const wanted = useRef({ posts: STEP.posts, isPending: false }).current;
   const load = async (previous?: Posts): Promise<Posts> => {
     const last = previous?.posts.at(-1)?.seq;
@@ -53,44 +142,11 @@ export function useActivitySource(me: Me): Activity {
     return data;
   };
   const posts = useLive("", load, ["posts"]);
-  const direct = useDirectMessages();
-  const [shownReplies] = useShownReplies();
-  return useMemo(() => {
-    const shown = new Set(shownReplies);
-    const countable = direct.data?.messages.filter(({ id, isTakenNotice }) => !shown.has(id) && !isTakenNotice) ?? [];
-    const entries = [
-      ...(posts.data?.posts ?? []).map(({ channel, mention, ...rest }): Entry => ({
-        ...rest,
-        kind: "chat",
-        to: channel,
-        note: mention,
-      })),
-      ...countable.map((note): Entry => ({
-        kind: "dm",
-        to: note.peer,
-        seq: note.seq,
-        at: note.at,
-        isOwn: note.from === me.id,
-        note,
-      })),
-    ];
-    const unread = countUnread(entries, marks);
-    const markAll = (from: Marks, kind: Target["kind"]): Marks => withMark(from, entries, { kind, to: ALL }, Infinity);
-    return {
-      posts,
-      direct,
-      hasLoaded: { chat: posts.data !== undefined, dm: direct.data?.hasMore === false },
-      hasUnchecked: posts.data !== undefined && hasUnchecked(posts.data),
-      checkOlder: () => {
-        Object.assign(wanted, { posts: (posts.data?.posts.length ?? 0) + STEP.posts, isPending: true });
-        refresh();
-      },
-      unread: [...unread.values()],
-      unreadIn: (target) => unread.get(markKey(target)),
-      markRead: (target, upToSeq = Infinity) => setMarks(withMark(marks, entries, target, upToSeq)),
-      markAllRead: () => setMarks(markAll(markAll(marks, "chat"), "dm")),
-    };
-  }, [posts, direct, marks, shownReplies]);
+  const checkOlder = (): void => {
+    Object.assign(wanted, { posts: (posts.data?.posts.length ?? 0) + STEP.posts, isPending: true });
+    refresh();
+  };
+  return { posts, hasUnchecked: posts.data !== undefined && hasUnchecked(posts.data), checkOlder };
 }
 
 function append(previous: Posts, { posts: added, ...page }: Posts, max: number): Posts {

@@ -5,8 +5,9 @@ import { type Me, call } from "../data/api.ts";
 import { useLive, useQuery } from "../data/live.ts";
 import { navigate, useParam } from "../data/router.ts";
 import { ThreadList } from "../requests/list.tsx";
-import { RequestThread } from "../requests/thread.tsx";
-import { type Recipient, recipientOf, threadPath, threadTitle, useSentRequests } from "../requests/threads.ts";
+import { recipientOf, threadPath } from "../requests/links.ts";
+import { RequestThread, useThread } from "../requests/thread.tsx";
+import { type Recipient, threadTitle } from "../requests/threads.ts";
 import { SearchBox, SearchResults } from "../search/search.tsx";
 import { Empty, Header, Loaded } from "../ui/elements.tsx";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
@@ -28,7 +29,7 @@ type Props = { me: Me; recipient: Recipient | undefined; target: Target | undefi
 export function Conversations({ me, target: chosen, recipient, isSearch }: Props): VNode {
   const channels = useQuery("channels", {}, ["channels"]);
   const active = useQuery("activeChannels", {}, []);
-  const { posts, direct } = useActivity();
+  const { posts, direct, messages } = useActivity();
   const names = [
     ...(channels.data ?? []).map(({ channel }) => channel),
     ...(active.data?.channels ?? []),
@@ -37,9 +38,9 @@ export function Conversations({ me, target: chosen, recipient, isSearch }: Props
   ].toSorted();
   const first = names.includes("general") ? "general" : names[0];
   const fallback = !isSearch && channels.data && first ? { kind: "chat" as const, to: first } : undefined;
-  const [requests] = useSentRequests();
   const [threadName] = useParam("thread");
   const thread = recipient && { ...recipient, name: threadName || "console" };
+  const storedThread = useThread(thread);
   const target = thread ? undefined : (chosen ?? fallback);
   const listError = channels.error ?? active.error;
   return (
@@ -49,12 +50,7 @@ export function Conversations({ me, target: chosen, recipient, isSearch }: Props
         <Group kind="chat" names={names} current={target} me={me} />
         {listError && <small class="gap">Channels may be missing: {listError.message}.</small>}
         {active.data?.isComplete === false && <small class="gap">There are too many channels to list them all.</small>}
-        <Group
-          kind="dm"
-          names={direct.data?.messages.map(({ peer }) => peer).toReversed() ?? []}
-          current={target}
-          me={me}
-        />
+        <Group kind="dm" names={messages?.map(({ peer }) => peer).toReversed() ?? []} current={target} me={me} />
         {direct.error && <small class="gap">Direct messages could not be read: {direct.error.message}.</small>}
         <ThreadList me={me} current={thread} />
       </nav>
@@ -67,10 +63,10 @@ export function Conversations({ me, target: chosen, recipient, isSearch }: Props
         </div>
       ) : thread ? (
         <div class="column" key={threadPath(thread)}>
-          <Header title={threadTitle(thread, requests)} detail={recipientOf(thread, me)}>
+          <Header title={threadTitle(storedThread ?? thread)} detail={recipientOf(thread, me)}>
             <BackLink />
           </Header>
-          <RequestThread me={me} thread={thread} />
+          <RequestThread me={me} name={thread} />
         </div>
       ) : target === undefined ? (
         <Loaded live={channels}>
@@ -130,12 +126,12 @@ function ChannelAround({ me, target, at }: PageProps): VNode {
 }
 
 function Direct({ me, target, before, at }: PageProps): VNode {
-  const { direct } = useActivity();
+  const { direct, messages } = useActivity();
   const data = useMemo(() => {
-    const all = direct.data?.messages.filter(({ peer }) => peer === target.to);
+    const all = messages?.filter(({ peer }) => peer === target.to);
     if (all === undefined || (at > 0 && direct.data?.hasMore === true)) return undefined;
     return at > 0 ? pageAround(all, at) : lastPage(all.filter(({ seq }) => seq < before));
-  }, [direct.data, before, at]);
+  }, [direct.data, messages, before, at]);
   return <Thread me={me} target={target} live={{ ...direct, data }} />;
 }
 

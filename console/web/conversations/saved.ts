@@ -44,6 +44,8 @@ export function useSaved<T>(name: string, empty: T): [value: T, set: (value: T) 
   return [(store.use() as T | null) ?? empty, set, () => (store.get() as T | null) ?? empty];
 }
 
+export const hasDrafts = (): boolean => Object.keys(localStorage).some((key) => key.startsWith("draft "));
+
 export function removeDrafts(): void {
   stores.clear();
   for (const key of Object.keys(localStorage))

@@ -99,8 +99,8 @@ export function Thread({ me, target, live }: { me: Me; target: Target; live: Liv
 }
 
 /**
- * Marks the conversation as read up to the last message that has been on the screen, but not past a mention or direct
- * message that has not. Those are `missed`. `firstUnread` is the first message that was unread when it was opened.
+ * Marks a mention or direct message as read once it has been on the screen, and another post once a later one has. Unread
+ * ones above what has been seen are `missed`. `firstUnread` is the first message that was unread when it was opened.
  */
 function useReadMark(target: Target, page: Page | undefined): { firstUnread: number | undefined; missed: Entry[] } {
   const { unreadIn, markRead, hasLoaded } = useActivity();
@@ -127,10 +127,10 @@ function useReadMark(target: Target, page: Page | undefined): { firstUnread: num
   }, [page]);
   const lastSeen = [...seen].reduce((max, seq) => Math.max(max, seq), 0);
   const missed = unread?.addressed.filter(({ seq }) => seq < lastSeen && !seen.has(seq)) ?? [];
-  const upToSeq = missed[0] === undefined ? lastSeen : missed[0].seq - 1;
   useLayoutEffect(() => {
-    if (unread !== undefined && unread.firstSeq <= upToSeq) markRead(target, upToSeq);
-  }, [unread, upToSeq]);
+    if (unread === undefined) return;
+    markRead(target, ({ seq, isOwn, note }) => (isOwn || note === undefined ? seq <= lastSeen : seen.has(seq)));
+  }, [unread, seen]);
   return { firstUnread: opened.current?.firstUnread, missed };
 }
 

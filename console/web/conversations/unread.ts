@@ -1,17 +1,19 @@
-/** Counts unread messages from marks of how far the user has read. */
+/** Counts unread messages and results, from the marks of what the user has read. */
+import type { ReadMark } from "../../../shared/requests/contract/own-state.ts";
+import { mergeRanges } from "../../../shared/requests/read-marks.ts";
+import type { SentRequest } from "../../server/api/own-state.ts";
+import type { Thread } from "../requests/threads.ts";
 
 type Target = { readonly kind: "chat" | "dm"; readonly to: string };
 
-/**
- * Sequences start again if a space is created again under its old name. With the time as well, an old mark does not
- * hide the new messages.
- */
-export type Mark = { readonly seq: number; readonly at: number };
-/** By `markKey`. */
-export type Marks = Readonly<Record<string, Mark>>;
+/** By name. */
+export type Marks = ReadonlyMap<string, ReadMark>;
+
+/** A restore can use a sequence again. With the time as well, an old mark does not hide the new message. */
+type Position = { readonly seq?: number; readonly at: number };
 
 export type Entry = Target &
-  Mark & {
+  Required<Position> & {
     readonly isOwn: boolean;
     /** Present for a mention or a direct message. */
     readonly note?: { readonly sender: string; readonly text: string } | undefined;
@@ -24,37 +26,67 @@ export type Unread = Target & {
   readonly addressed: readonly Entry[];
 };
 
-/** The page keeps only this many direct messages, the newest. */
+/** The page keeps only this many direct messages and requests, the newest. */
 export const MAX_DIRECT = 20_000;
+export const MAX_REQUESTS = 5000;
 
-/** As `to`, it stands for all conversations of a kind. */
+/** A result is stored for seven days. A late change of its request, such as a retry, starts that time again. */
+export const RESULT_MS = 7 * 86_400_000;
+const THREAD_MARK_MS = 3 * RESULT_MS;
+
+/** As `to` or a thread's id, it stands for all conversations of a kind. */
 export const ALL = "*";
 
-export const markKey = ({ kind, to }: Target): string => `${kind} ${to}`;
+export const markName = ({ kind, to }: Target): string => `${kind} ${to}`;
+const threadMarkName = (id: string): string => `thread ${id}`;
 
-export const isCovered = ({ seq, at }: Mark, mark: Mark | undefined): boolean =>
-  mark !== undefined && seq <= mark.seq && at <= mark.at;
+export function isCovered({ seq = 0, at }: Position, mark: ReadMark | undefined): boolean {
+  if (mark === undefined || at > mark.at) return false;
+  return mark.ranges?.some(({ first, last }) => first <= seq && seq <= last) ?? true;
+}
 
-/** The entries of each conversation must be oldest first. The result is by `markKey`. */
+/** The entries of each conversation must be oldest first. The result is by `markName`. */
 export function countUnread(entries: readonly Entry[], marks: Marks): Map<string, Unread> {
   const isUnread = (entry: Entry): boolean =>
-    !entry.isOwn && [entry.to, ALL].every((to) => !isCovered(entry, marks[markKey({ kind: entry.kind, to })]));
+    !entry.isOwn && [entry.to, ALL].every((to) => !isCovered(entry, marks.get(markName({ kind: entry.kind, to }))));
   const unread = new Map<string, Unread>();
-  for (const [key, group] of Map.groupBy(entries.filter(isUnread), markKey)) {
+  for (const [key, group] of Map.groupBy(entries.filter(isUnread), markName)) {
     const [{ kind, to, seq }] = group as [Entry];
     unread.set(key, { kind, to, count: group.length, firstSeq: seq, addressed: group.filter(({ note }) => note) });
   }
   return unread;
 }
 
-/** Marks a conversation's entries as read, up to a sequence. */
-export function withMark(marks: Marks, entries: readonly Entry[], target: Target, upToSeq: number): Marks {
-  const key = markKey(target);
-  const read = entries
-    .filter(({ kind, to }) => kind === target.kind && [to, ALL].includes(target.to))
-    .filter((entry) => entry.seq <= upToSeq || isCovered(entry, marks[key]));
-  if (read.every((entry) => isCovered(entry, marks[key]))) return marks;
-  // The old mark is not merged in, because it may be from an earlier space.
-  const latest = (field: keyof Mark): number => read.reduce((max, entry) => Math.max(max, entry[field]), -Infinity);
-  return { ...marks, [key]: { seq: latest("seq"), at: latest("at") } };
+/** Returns the mark for those of a conversation's entries that `isRead` accepts, or none if they are all marked. */
+export function marksToAdd(
+  marks: Marks,
+  entries: readonly Entry[],
+  target: Target,
+  isRead: (entry: Entry) => boolean,
+): ReadMark[] {
+  const name = markName(target);
+  const all = entries.filter(({ kind, to }) => kind === target.kind && [to, ALL].includes(target.to));
+  const isNew = (entry: Entry): boolean => isRead(entry) && !isCovered(entry, marks.get(name));
+  // A range starts just after the conversation's previous entry, so that the ranges of neighbours join.
+  const added = all.flatMap((entry, index) =>
+    isNew(entry) ? { first: (all[index - 1]?.seq ?? -1) + 1, last: entry.seq, at: entry.at } : [],
+  );
+  if (added.length === 0) return [];
+  return [{ name, at: added.reduce((max, { at }) => Math.max(max, at), -Infinity), ranges: mergeRanges(added) }];
+}
+
+/** The thread's requests whose results the user has not seen. A cancellation is no result. */
+export function unreadResults({ id, requests }: Thread, marks: Marks): SentRequest[] {
+  const own = [id, ALL].map((each) => marks.get(threadMarkName(each)));
+  return requests.filter(
+    ({ status: { state, endedAt: at } }) =>
+      at !== undefined && state !== "cancelled" && !own.some((mark) => isCovered({ at }, mark)),
+  );
+}
+
+/** Returns the mark for these results of a thread, or none if there are none. */
+export function threadMarks(id: string, results: readonly SentRequest[]): ReadMark[] {
+  if (results.length === 0) return [];
+  const at = Math.max(...results.map(({ status }) => status.endedAt ?? 0));
+  return [{ name: threadMarkName(id), at, expiresAt: Date.now() + THREAD_MARK_MS }];
 }

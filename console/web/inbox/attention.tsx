@@ -3,34 +3,35 @@ import { type VNode, createContext } from "preact";
 import { useContext, useEffect } from "preact/hooks";
 import type { Concern } from "../../server/api/inbox.ts";
 import { ActivityContext, useActivity, useActivitySource } from "../conversations/activity.ts";
-import { useSaved } from "../conversations/saved.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, useLive } from "../data/live.ts";
+import { useDismissedInBrowser } from "../migrations/browser-storage.ts";
+import type { Thread } from "../requests/threads.ts";
 import type { Parent } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
+import { dismissalMarks, isDismissed } from "./dismissed.ts";
 import { type Gap, gapsOf } from "./gaps.ts";
-import { type ConcernRow, groupConcerns } from "./group.ts";
+import { groupConcerns } from "./group.ts";
+import { threadsNeedingUser } from "./threads.tsx";
 
 type Attention = {
   /** The nearest deadline first. */
   readonly approvals: Result<"approvals">;
-  readonly runs: readonly ConcernRow[];
-  readonly agents: readonly ConcernRow[];
+  readonly threads: readonly Thread[];
+  readonly runs: readonly Concern[];
+  readonly agents: readonly Concern[];
   /** The problems of roles, agents and publications. Only the operator has any. */
-  readonly requests: readonly ConcernRow[];
+  readonly requests: readonly Concern[];
   /** The daemons that do not answer. Only the operator has any. */
-  readonly daemons: readonly ConcernRow[];
+  readonly daemons: readonly Concern[];
   /** The above, and the unread mentions and direct messages. */
   readonly count: number;
   readonly isLoading: boolean;
   readonly gaps: readonly Gap[];
-  readonly dismiss: (concerns: readonly ConcernRow[]) => void;
+  readonly dismiss: (concerns: readonly Concern[]) => void;
 };
 
 type Runs = Result<"runConcerns">;
-
-const MAX_DISMISSED = 20_000;
-const NONE: readonly string[] = [];
 
 const AttentionContext = createContext<Attention | undefined>(undefined);
 export const useAttention = (): Attention => useContext(AttentionContext) as Attention;
@@ -67,16 +68,19 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     async () => (me.actsAsOperator ? call("daemonProblems", {}, { topics: ["daemon-problems"] }) : null),
     me.actsAsOperator ? ["daemon-problems"] : [],
   );
-  const [dismissed, setDismissed] = useSaved("dismissed", NONE);
-  const hidden = new Set(dismissed);
-  const visible = (concerns: readonly Concern[]): ConcernRow[] =>
+  const { posts, direct, sent, marks } = activity;
+  const hidden = new Set(useDismissedInBrowser());
+  const isVisible = (concern: Concern): boolean =>
+    !concern.hasEnded || (marks.data !== undefined && !isDismissed(concern, marks.data) && !hidden.has(concern.key));
+  const visible = (concerns: readonly Concern[]): Concern[] =>
     groupConcerns(
       concerns
-        .filter(({ key, hasEnded }) => !hasEnded || !hidden.has(key))
+        .filter(isVisible)
         .toSorted((a, b) => Number(a.hasEnded) - Number(b.hasEnded) || (b.at ?? 0) - (a.at ?? 0)),
     );
   const lists = {
     approvals: (approvals.data ?? []).toSorted((a, b) => a.deadline - b.deadline),
+    threads: threadsNeedingUser(activity),
     runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
     agents: visible(agents.data?.agents ?? []),
     requests: visible(requests.data?.concerns ?? []),
@@ -85,8 +89,8 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
   const attention: Attention = {
     ...lists,
     count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
-    ...gapsOf({ approvals, runs, agents, requests, daemons, posts: activity.posts, direct: activity.direct }),
-    dismiss: (concerns) => setDismissed([...dismissed, ...concerns.flatMap(({ keys }) => keys)].slice(-MAX_DISMISSED)),
+    ...gapsOf({ approvals, runs, agents, requests, daemons, posts, direct, sent, marks }),
+    dismiss: (concerns) => marks.add(dismissalMarks(concerns)),
   };
   return (
     <ActivityContext.Provider value={activity}>
@@ -106,7 +110,8 @@ export function Title({ section }: { section: string }): null {
 export function SectionCount({ section }: { section: string }): VNode | null {
   const { count, approvals, requests, daemons } = useAttention();
   const health = requests.length + daemons.length;
-  const unread = useActivity().unread.reduce((sum, conversation) => sum + conversation.count, 0);
+  const { unread: conversations, threads = [], unreadOf } = useActivity();
+  const unread = conversations.reduce((sum, each) => sum + each.count, threads.flatMap(unreadOf).length);
   const shown = { inbox: count, approvals: approvals.length, conversations: unread, health }[section] ?? 0;
   if (shown === 0) return null;
   return <span class={section === "conversations" ? "count plain" : "count"}>{shown > 99 ? "99+" : shown}</span>;

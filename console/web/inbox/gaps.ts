@@ -1,5 +1,5 @@
 /** Says which of the inbox's sources could not be read in full, so that an empty inbox is not taken for good news. */
-import { MAX_DIRECT } from "../conversations/unread.ts";
+import { MAX_DIRECT, MAX_REQUESTS } from "../conversations/unread.ts";
 
 type Source<T = unknown> = {
   readonly data?: T | null | undefined;
@@ -10,6 +10,8 @@ export type Sources = {
   readonly approvals: Source;
   readonly posts: Source<{ readonly unreadable: number }>;
   readonly direct: Source<{ readonly hasMore: boolean; readonly messages: readonly unknown[] }>;
+  readonly sent: Source<{ readonly isLoading: boolean; readonly requests: { readonly size: number } }>;
+  readonly marks: Source;
   readonly runs: Source<{ readonly isComplete: boolean }>;
   readonly agents: Source<{ readonly unreachable: number }>;
   readonly requests: Source<{ readonly gaps: readonly string[] }>;
@@ -23,6 +25,8 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
   approvals: ["Approvals", "approve"],
   posts: ["Mentions"],
   direct: ["Direct messages"],
+  sent: ["Threads"],
+  marks: ["Read marks"],
   runs: ["Runs", "run"],
   agents: ["Agents", "spawn"],
   requests: ["Requests"],
@@ -30,7 +34,7 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
 };
 
 export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
-  const { posts, direct, runs, agents, requests } = sources;
+  const { posts, direct, sent, runs, agents, requests } = sources;
   const gaps = Object.entries(NAMES).flatMap(([source, [name, capability]]): Gap[] => {
     const { error } = sources[source as keyof Sources];
     if (error?.code !== "permission-denied") return [];
@@ -57,6 +61,10 @@ export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
     (direct.data?.messages.length ?? 0) >= MAX_DIRECT,
     `Only the latest ${MAX_DIRECT.toLocaleString()} direct messages were checked.`,
   );
+  addIf(
+    (sent.data?.requests.size ?? 0) >= MAX_REQUESTS,
+    `Your threads show only your latest ${MAX_REQUESTS.toLocaleString()} requests.`,
+  );
   const isPending = Object.values<Source>(sources).some(({ data, error }) => data === undefined && error === undefined);
-  return { gaps, isLoading: isPending || direct.data?.hasMore === true };
+  return { gaps, isLoading: isPending || direct.data?.hasMore === true || sent.data?.isLoading === true };
 }

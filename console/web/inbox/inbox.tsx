@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
-import type { ConcernRow } from "./group.ts";
+import type { Concern } from "../../server/api/inbox.ts";
 import { runOf, sourceOf } from "../approvals/approvals.tsx";
 import { useActivity } from "../conversations/activity.ts";
 import { excerpt, messagePath, titleOf } from "../conversations/messages.ts";
@@ -19,12 +19,14 @@ import { application } from "../extension.ts";
 import { useAttention } from "./attention.tsx";
 import { Item, counted } from "./item.tsx";
 import { StartBox } from "./start-box.tsx";
+import { ThreadItem } from "./threads.tsx";
 
 const SHOWN = 10;
 
 export function Inbox({ me }: { me: Me }): VNode {
-  const { approvals, runs, agents, requests, daemons, count, isLoading, gaps } = useAttention();
-  const { unread, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
+  const { approvals, threads, runs, agents, requests, daemons, count, isLoading, gaps } = useAttention();
+  const { unread, unreadOf, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
+  const hasUnread = unread.length > 0 || threads.some((thread) => unreadOf(thread).length > 0);
   const isStale = staleQueries.use().size > 0 || !me.isConnected;
   const conversations = (kind: Unread["kind"]): VNode[] =>
     unread
@@ -34,7 +36,7 @@ export function Inbox({ me }: { me: Me }): VNode {
   return (
     <>
       <Header title="Inbox">
-        {(unread.length > 0 || hasUnchecked) && <button onClick={markAllRead}>Mark all messages read</button>}
+        {(hasUnread || hasUnchecked) && <button onClick={markAllRead}>Mark all messages read</button>}
         <SearchBox />
       </Header>
       <div class="page inbox">
@@ -50,6 +52,12 @@ export function Inbox({ me }: { me: Me }): VNode {
           title="Approvals"
           items={approvals.map((item) => (
             <ApprovalItem key={item.id} item={item} />
+          ))}
+        />
+        <Section
+          title="Threads"
+          items={threads.map((thread) => (
+            <ThreadItem key={thread.id} thread={thread} me={me} />
           ))}
         />
         <Section title="Mentions" items={conversations("chat")} />
@@ -73,7 +81,7 @@ export function Inbox({ me }: { me: Me }): VNode {
           </Empty>
         ) : (
           <Empty icon="inbox" title="Nothing needs you">
-            Approvals, mentions, direct messages, failed runs and stuck agents appear here.
+            Approvals, answers, mentions, direct messages, failed runs and stuck agents appear here.
           </Empty>
         )}
       </div>
@@ -155,7 +163,7 @@ function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
   );
 }
 
-type ConcernsProps = { title: string; concerns: readonly ConcernRow[]; StateBadge?: typeof Badge };
+type ConcernsProps = { title: string; concerns: readonly Concern[]; StateBadge?: typeof Badge };
 
 function Concerns({ title, concerns, StateBadge = Badge }: ConcernsProps): VNode {
   const { dismiss } = useAttention();

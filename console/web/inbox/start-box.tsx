@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { Me } from "../data/api.ts";
 import { NewThread, OpenThread, useOpenThread } from "../requests/ask-box.tsx";
 import { useRoles } from "../requests/roles.ts";
-import { threadPath } from "../requests/threads.ts";
+import { threadPath } from "../requests/links.ts";
 import "../styles/ask.css";
 import { Choices } from "../ui/elements.tsx";
 import { application } from "../extension.ts";

@@ -2,7 +2,6 @@
 import type { VNode } from "preact";
 import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
 import { type Result, call } from "../data/api.ts";
-import { useErase } from "../requests/threads.ts";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 import { requesterPath, threadLink } from "./customer.ts";
@@ -23,11 +22,7 @@ export function EraseButton({
   request: RequestEntry;
   onErased: (erasure: Erasure) => void;
 }): VNode {
-  const eraseOwnCopy = useErase();
-  const erase = async (): Promise<void> => {
-    onErased(await call("eraseRequest", { id: request.id }));
-    eraseOwnCopy(request.id);
-  };
+  const erase = async (): Promise<void> => onErased(await call("eraseRequest", { id: request.id }));
   const thread = threadLink(request);
   const title = request.erasedAt === undefined ? "Erase" : "Erase again";
   return (

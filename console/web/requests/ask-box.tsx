@@ -5,8 +5,9 @@ import { useSaved } from "../conversations/saved.ts";
 import type { Me } from "../data/api.ts";
 import { currentUrl, navigate } from "../data/router.ts";
 import { RequestComposer } from "./composer.tsx";
-import { Exchange } from "./thread.tsx";
-import { type SentRequest, type ThreadRef, requestsIn, threadTitle, useSentRequests } from "./threads.ts";
+import { useRequestDraft } from "./draft.ts";
+import { RequestThread, useThread } from "./thread.tsx";
+import { type ThreadRef, threadTitle } from "./threads.ts";
 
 const pathOnFirstPage = ({ to, name }: ThreadRef): string => `/?${new URLSearchParams({ role: to, thread: name })}`;
 
@@ -17,14 +18,18 @@ export function useOpenThread(): ThreadRef | undefined {
 }
 
 export function NewThread({ roles }: { roles: readonly string[] }): VNode {
-  const [, add] = useSentRequests();
   const [lastAsked, saveRole] = useSaved("asked role", "");
+  const { draft, edit } = useRequestDraft();
   // The recipient must not change by itself while the user types, even if its holder leaves.
-  const [role, choose] = useState(roles.find((each) => each === lastAsked) ?? roles[0] ?? "");
-  const onSent = (request: SentRequest): void => {
-    add(request);
-    saveRole(role);
-    navigate(pathOnFirstPage(request.thread));
+  const [chosen, setChosen] = useState(draft.to ?? roles.find((each) => each === lastAsked) ?? roles[0] ?? "");
+  const role = draft.to ?? chosen;
+  const choose = (to: string): void => {
+    setChosen(to);
+    edit(() => ({ to }));
+  };
+  const onSent = (thread: ThreadRef): void => {
+    saveRole(thread.to);
+    navigate(pathOnFirstPage(thread));
   };
   return (
     <section class="card ask-box" aria-label="Ask the team">
@@ -42,21 +47,16 @@ export function NewThread({ roles }: { roles: readonly string[] }): VNode {
 }
 
 export function OpenThread({ me, thread }: { me: Me; thread: ThreadRef }): VNode {
-  const [all, add] = useSentRequests();
+  const stored = useThread(thread);
   return (
     <section class="card ask-box" aria-label="Ask the team">
       <div class="row">
-        <h2 class="grow clip">{threadTitle(thread, all)}</h2>
+        <h2 class="grow clip">{threadTitle(stored ?? thread)}</h2>
         <a class="button" href="/">
           New thread
         </a>
       </div>
-      <div role="log" aria-label="Requests">
-        {requestsIn(thread, all).map((request) => (
-          <Exchange key={request.id} me={me} request={request} />
-        ))}
-      </div>
-      <RequestComposer thread={thread} placeholder={`Reply to ${thread.to}`} hasFocus onSent={add} />
+      <RequestThread me={me} name={thread} placeholder={`Reply to ${thread.to}`} hasFocus />
     </section>
   );
 }

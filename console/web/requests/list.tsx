@@ -1,16 +1,23 @@
 /** The threads in the list of conversations, and the dialog that starts one. */
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { ROLE_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { useActivity } from "../conversations/activity.ts";
 import { type Me, call } from "../data/api.ts";
 import { navigate } from "../data/router.ts";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
 import { Icon } from "../ui/icon.tsx";
-import { type ThreadRef, newThreadName, recipientOf, threadPath, threadTitle, useSentRequests } from "./threads.ts";
+import { recipientOf, threadPath } from "./links.ts";
+import { useThread } from "./thread.tsx";
+import { type Thread, type ThreadRef, needsInput, newThreadName, threadTitle } from "./threads.ts";
+
+const SHOWN = 30;
 
 export function ThreadList({ me, current }: { me: Me; current: ThreadRef | undefined }): VNode {
-  const [requests] = useSentRequests();
-  const threads = [...requests.map(({ thread }) => thread).toReversed(), ...(current ? [current] : [])];
-  const byPath = new Map(threads.map((thread) => [threadPath(thread), thread]));
+  const { threads = [], sent } = useActivity();
+  const stored = useThread(current);
+  const [count, setCount] = useState(SHOWN);
+  const shown = threads.filter((thread, index) => index < count || thread === stored);
   return (
     <>
       <div class="group">
@@ -36,14 +43,51 @@ export function ThreadList({ me, current }: { me: Me; current: ThreadRef | undef
           </Field>
         </DialogButton>
       </div>
-      {[...byPath].map(([path, thread]) => (
-        <a key={path} href={path} aria-current={current && path === threadPath(current) && "page"}>
-          <span class="clip">
-            {threadTitle(thread, requests)} · {recipientOf(thread, me)}
-          </span>
+      {current && !stored && (
+        <a href={threadPath(current)} aria-current="page">
+          <Label thread={current} me={me} />
+        </a>
+      )}
+      {shown.map((thread) => (
+        <a key={thread.id} href={threadPath(thread)} aria-current={thread === stored && "page"}>
+          <Label thread={thread} me={me} />
+          <Mark thread={thread} />
         </a>
       ))}
+      {shown.length < threads.length && (
+        <button class="quiet" onClick={() => setCount(count + 10 * SHOWN)}>
+          Show more ({threads.length - shown.length} left)
+        </button>
+      )}
+      {sent.error && <small class="gap">Threads could not be read: {sent.error.message}.</small>}
     </>
+  );
+}
+
+function Label({ thread, me }: { thread: ThreadRef; me: Me }): VNode {
+  const label = `${threadTitle(thread)} · ${recipientOf(thread, me)}`;
+  return (
+    <span class="clip" title={label}>
+      {label}
+    </span>
+  );
+}
+
+function Mark({ thread }: { thread: Thread }): VNode | null {
+  const unread = useActivity().unreadOf(thread).length;
+  if (needsInput(thread))
+    return (
+      <span class="count" title="Needs input">
+        <span aria-hidden="true">?</span>
+        <span class="unseen"> needs input</span>
+      </span>
+    );
+  if (unread === 0) return null;
+  return (
+    <span class="count">
+      {unread}
+      <span class="unseen"> unread</span>
+    </span>
   );
 }
 

@@ -1,135 +1,109 @@
-/** A thread of requests to one agent or role, each with its answer. */
+/** A thread of requests to one agent or role, and the box for its next request. */
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import type { RequestView } from "../../server/stream/request.ts";
-import { ERASED } from "../../../shared/requests/contract/erased.ts";
-import { Files } from "../conversations/files.tsx";
-import { type Me, call } from "../data/api.ts";
-import { useAction, useLive } from "../data/live.ts";
-import { pathOf } from "../data/router.ts";
-import { Badge, Empty, Json, Problem } from "../ui/elements.tsx";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { useActivity } from "../conversations/activity.ts";
+import type { Me } from "../data/api.ts";
+import { useParam } from "../data/router.ts";
+import { Empty, Loaded } from "../ui/elements.tsx";
 import { Feed } from "../ui/feed.tsx";
-import { clock, shortId } from "../ui/format.ts";
-import { Markdown } from "../ui/markdown.tsx";
+import { clock } from "../ui/format.ts";
 import { RequestComposer } from "./composer.tsx";
-import { Peers } from "./peers.tsx";
-import {
-  type SentRequest,
-  type ThreadRef,
-  recipientOf,
-  requestsIn,
-  useErase,
-  useSentRequests,
-  useShownReplies,
-} from "./threads.ts";
+import { Body, Exchange, Row } from "./exchange.tsx";
+import { recipientOf } from "./links.ts";
+import { lastSentId } from "./sent.ts";
+import { type Thread, type ThreadRef, findThread } from "./threads.ts";
 
-export function RequestThread({ me, thread }: { me: Me; thread: ThreadRef }): VNode {
-  const [all, add] = useSentRequests();
-  const requests = requestsIn(thread, all);
-  return (
-    <>
-      {requests.length === 0 ? (
-        <Empty icon="conversations" title="No requests from this browser">
-          Ask {recipientOf(thread, me)} below. The answer appears as it is written.
-        </Empty>
-      ) : (
-        <Feed label="Requests">
-          {requests.map((request) => (
-            <Exchange key={request.id} me={me} request={request} />
-          ))}
-        </Feed>
-      )}
-      <RequestComposer thread={thread} onSent={add} />
-    </>
-  );
+const PAGE_SIZE = 50;
+
+/** Returns undefined while the threads load, and if this one has no stored request. */
+export function useThread(name: ThreadRef | undefined): Thread | undefined {
+  const { threads } = useActivity();
+  return name && threads && findThread(threads, name);
 }
 
-const isOpen = ({ status }: RequestView): boolean => status.state === "waiting" || status.state === "working";
+type Props = { me: Me; name: ThreadRef; placeholder?: string; hasFocus?: boolean };
 
-export function Exchange({ me, request }: { me: Me; request: SentRequest }): VNode {
-  const { id, at, text, files, thread, isErased = false } = request;
-  // A result is final, so only an open request is followed or loaded again.
-  const [isFollowed, setFollowed] = useState(false);
-  const load = async (previous?: RequestView) => (previous && !isOpen(previous) ? previous : call("request", { id }));
-  const apply = (view: RequestView, payload: unknown) => (isOpen(view) ? (payload as RequestView) : view);
-  const { data, error } = useLive(id, load, isFollowed ? [`request:${id}`] : [], { apply });
-  useEffect(() => setFollowed(data !== undefined && isOpen(data)), [data]);
-  const eraseOwnCopy = useErase();
-  useEffect(() => {
-    if (!isErased && data?.status.state === "cancelled" && data.status.text === ERASED) eraseOwnCopy(id);
-  }, [data]);
+export function RequestThread({ me, name, ...composer }: Props): VNode {
+  const { threads, sent } = useActivity();
+  const thread = useThread(name);
+  const [linked, link] = useParam("at");
+  const [sentCount, setSentCount] = useState(0);
+  const sentId = lastSentId.use();
+  const awaitsFirst = thread === undefined && sentId !== undefined && sent.data?.requests.has(sentId) !== true;
+  const showEnd = (): void => {
+    if (linked !== "") link("");
+    setSentCount((count) => count + 1);
+  };
   return (
     <>
-      <article class="message">
-        <div class="grow">
-          <div class="row">
-            <strong>You</strong>
-            <small>{clock(at)}</small>
-          </div>
-          {isErased ? <p class="muted">This request has been erased.</p> : <Markdown text={text} />}
-          <Files files={files} />
-        </div>
-      </article>
-      <article class="message answer" aria-busy={isFollowed}>
-        <div class="grow">
-          {data ? (
-            <Answer
-              me={me}
-              view={data}
-              sender={data.status.agent ? shortId(data.status.agent, me) : recipientOf(thread, me)}
-            />
+      <Loaded live={{ data: awaitsFirst ? undefined : threads, error: sent.error }}>
+        {() =>
+          thread ? (
+            <Exchanges key={`${sentCount} ${linked}`} me={me} thread={thread} linked={linked} />
           ) : (
-            <Problem error={error} />
-          )}
-        </div>
-      </article>
+            <Empty icon="conversations" title="No requests in this thread">
+              Ask {recipientOf(name, me)} below. Requests are kept for seven days after their answer.
+            </Empty>
+          )
+        }
+      </Loaded>
+      <RequestComposer {...composer} thread={name} followUpIn={thread?.latest.status.thread} onSent={showEnd} />
     </>
   );
 }
 
-function Answer({ me, view, sender }: { me: Me; view: RequestView; sender: string }): VNode {
-  const { id, state, text, value, files, conversationLost, conversationShortened, replyId, usage } = view.status;
-  const cancel = useAction();
-  const [shown, addShown] = useShownReplies();
-  useEffect(() => {
+function Exchanges({ me, thread, linked }: { me: Me; thread: Thread; linked: string }): VNode {
+  useMarkRead(thread);
+  const { earlier, requests, hasExpiredRequests } = thread;
+  const ids = [...earlier, ...requests].map(({ id }) => id);
+  const lastPage = Math.max(0, ids.length - PAGE_SIZE);
+  const [first, setFirst] = useState(ids.includes(linked) ? Math.min(lastPage, ids.indexOf(linked)) : lastPage);
+  const shown = new Set(ids.slice(Math.min(first, lastPage)));
+  return (
+    <Feed label="Requests">
+      {shown.size < ids.length ? (
+        <button class="more" onClick={() => setFirst(Math.max(0, first - PAGE_SIZE))}>
+          Older requests
+        </button>
+      ) : (
+        hasExpiredRequests && (
+          <p class="notice neutral expired">
+            This thread's earlier requests have expired after seven days.
+            {earlier.length > 0 && " What is left of them is shown first."}
+          </p>
+        )
+      )}
+      {earlier
+        .filter(({ id }) => shown.has(id))
+        .map((message) => (
+          <Row key={message.seq} isAnswer={message.from !== me.id} isLinked={message.id === linked}>
+            <div class="row">
+              <strong>
+                <bdi>{message.from === me.id ? "You" : message.sender}</bdi>
+              </strong>
+              <small>{clock(message.at)}</small>
+            </div>
+            <Body content={message} />
+          </Row>
+        ))}
+      {requests
+        .filter(({ id }) => shown.has(id))
+        .map((request) => (
+          <Exchange key={request.id} me={me} recipient={thread} request={request} isLinked={request.id === linked} />
+        ))}
+    </Feed>
+  );
+}
+
+/** A thread's results count as read once it has been open in a visible tab. */
+function useMarkRead(thread: Thread): void {
+  const activity = useActivity();
+  useLayoutEffect(() => {
     const mark = (): void => {
-      if (replyId !== undefined && !document.hidden && !shown.includes(replyId)) addShown(replyId);
+      if (!document.hidden) activity.markThreadRead(thread);
     };
     mark();
     document.addEventListener("visibilitychange", mark);
     return () => document.removeEventListener("visibilitychange", mark);
-  }, [replyId]);
-  return (
-    <>
-      <div class="row">
-        <strong>
-          <bdi>{sender}</bdi>
-        </strong>
-        <Badge state={state === "needs-input" ? "needs input" : state} />
-        {isOpen(view) && (
-          <button
-            class="quiet"
-            aria-disabled={cancel.isBusy}
-            onClick={() => cancel.run(() => call("cancelRequest", { id }))}
-          >
-            Cancel request
-          </button>
-        )}
-        {me.actsAsOperator && (
-          <a class="tree-link" href={pathOf("requests", id)}>
-            Request tree
-          </a>
-        )}
-      </div>
-      {me.actsAsOperator && (isOpen(view) || (usage?.requests ?? 1) > 1) && <Peers me={me} id={id} />}
-      <Problem error={cancel.error} />
-      {conversationLost && <p class="notice warn">The agent no longer had this thread's earlier conversation.</p>}
-      {conversationShortened && (
-        <p class="notice warn">The conversation was too long, so the agent's model saw only a part of it.</p>
-      )}
-      <Markdown text={isOpen(view) ? view.draft : text} />
-      <Json value={value} />
-      <Files files={files} />
-    </>
-  );
+  }, [activity]);
 }

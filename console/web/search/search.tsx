@@ -1,4 +1,4 @@
-/** Searches the posts and direct messages that the user may read, and says how far it looked. */
+/** Searches the threads, posts and direct messages that the user may read, and says how far it looked. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Hit } from "../../server/api/posts.ts";
@@ -13,6 +13,8 @@ import { Item, counted } from "../inbox/item.tsx";
 import { Empty, Problem } from "../ui/elements.tsx";
 import { clock } from "../ui/format.ts";
 import { valuesOf } from "../ui/forms.tsx";
+import { Marked } from "./marked.tsx";
+import { Threads } from "./threads.tsx";
 
 type Found = Result<"searchPosts">;
 
@@ -54,6 +56,7 @@ export function SearchResults({ me }: { me: Me }): VNode {
         </Empty>
       ) : (
         <div class="stack" key={`${attempt} ${query}`}>
+          <Threads query={query} me={me} />
           <Posts query={query} me={me} />
           <Direct query={query} me={me} />
         </div>
@@ -101,18 +104,19 @@ function Posts({ query, me }: { query: string; me: Me }): VNode {
 
 /** The page already has the direct messages, so it searches them itself. */
 function Direct({ query, me }: { query: string; me: Me }): VNode {
-  const { data, error } = useActivity().direct;
+  const { direct, messages } = useActivity();
+  const { data, error } = direct;
   const [shown, setShown] = useState(DIRECT_PAGE);
   const hits = useMemo(() => {
     const match = createMatcher(query);
-    return (data?.messages ?? []).toReversed().flatMap(({ peer, seq, at, sender, text }): Hit[] => {
+    return (messages ?? []).toReversed().flatMap(({ peer, seq, at, sender, text }): Hit[] => {
       const snippet = match(text);
       return snippet === undefined ? [] : [{ to: peer, seq, at, sender, snippet }];
     });
-  }, [data]);
-  const total = data?.messages.length ?? 0;
+  }, [messages]);
+  const total = messages?.length ?? 0;
   const extent =
-    total >= MAX_DIRECT
+    (data?.messages.length ?? 0) >= MAX_DIRECT
       ? `in your latest ${counted(total, "direct message")}. Older ones cannot be searched.`
       : `in all your direct messages (${total.toLocaleString()}).`;
   const unfinished = error ? "Not all direct messages were searched." : "Searching…";
@@ -120,7 +124,7 @@ function Direct({ query, me }: { query: string; me: Me }): VNode {
     <section aria-label="Direct messages">
       <h2>Direct messages</h2>
       <p class="muted" role="status">
-        {data?.hasMore === false && !error ? `${counted(hits.length, "result")} ${extent}` : unfinished}
+        {messages && data?.hasMore === false && !error ? `${counted(hits.length, "result")} ${extent}` : unfinished}
       </p>
       <Hits kind="dm" hits={hits.slice(0, shown)} me={me} />
       <Problem error={error} />
@@ -141,7 +145,7 @@ function Hits({ kind, hits, me }: { kind: Target["kind"]; hits: readonly Hit[]; 
           badge={<bdi class="muted clip">{sender}</bdi>}
           time={clock(at)}
         >
-          {snippet.map((part, index) => (index % 2 === 1 ? <mark>{part}</mark> : part))}
+          <Marked snippet={snippet} />
         </Item>
       ))}
     </ul>

@@ -93,6 +93,12 @@ export function inboxCases(): void {
     const drafts = () => dana.evaluate("Object.keys(localStorage).filter((key) => key.startsWith('draft')).length");
     await dana.getByLabel("Message", { exact: true }).fill("unsent");
     expect(await drafts()).toBe(1);
+    const questions: string[] = [];
+    dana.once("dialog", (dialog) => (questions.push(dialog.message()), dialog.dismiss()));
+    await click(dana, "Sign out");
+    expect(questions).toEqual([expect.stringContaining("deletes your unsent drafts")]);
+    expect(await drafts()).toBe(1);
+    dana.once("dialog", (dialog) => dialog.accept());
     await click(dana, "Sign out");
     await expectText(dana, ".sign-in", "Sign in");
     expect(await drafts()).toBe(0);
