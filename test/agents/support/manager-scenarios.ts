@@ -50,11 +50,7 @@ export async function expectNothingLeft({ state, url, agents }: ManagedSpace, pr
     "data-version",
     "ended.json",
     "instance",
-    "jobs",
     "lock",
-    "processes",
-    "reservations",
-    "worktrees",
   ]);
   await expect.poll(() => processesUsing(data)).toEqual([]);
   const store = await connectStoreObserver(state, url);
