@@ -91,7 +91,7 @@ test("calls that wait at one publication say why, and block no other", async () 
   const stream = stuck.client(0).stream(messageOf("why"));
   await stream.next();
   const reason = {
-    status: { message: { parts: [{ content: { value: "no agent that can take it shows as online" } }] } },
+    status: { message: { parts: [{ content: { value: "nobody has its role, so it waits for the first holder" } }] } },
   };
   expect((await stream.next()).value).toMatchObject(reason);
   await stream.return(undefined);

@@ -84,7 +84,7 @@ async function createProject(needsAllDaemons: boolean) {
       .replaceAll("npm start", `npm start -- --port ${space.port}`)
       .replaceAll("trigger serve", "trigger serve --port 0")
       // Never start a developer's real agent.
-      .replaceAll(/cotal init(?! --demo)/g, "cotal init --agent scripted")
+      .replaceAll(/cotal init(?! --demo| --model)/g, "cotal init --agent scripted")
       .replaceAll(/(?:cotal|trigger) do (?!.*--coder)/g, "$&--coder scripted ");
 
   function shell(script: string, cwd = directory) {

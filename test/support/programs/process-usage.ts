@@ -12,9 +12,10 @@ export function residentMiB(pid: number): number {
   }
 }
 
+/** As when memory is short. An ordinary collection leaves the code in V8's compilation cache, which is no leak. */
 export function collectGarbage(): void {
   setFlagsFromString("--expose-gc");
-  (runInNewContext("gc") as () => void)();
+  (runInNewContext("gc") as (options: object) => void)({ type: "major", execution: "sync", flavor: "last-resort" });
 }
 
 /** Live heap of this process in MiB, after a collection. */
