@@ -5,6 +5,8 @@ import { openPeer, toolCaller } from "../../../services/manager/runner/scripted/
 import { type Ending, type Means, type Resume, type Target, handle } from "./behaviour.ts";
 import { type Holder, type Item, type Model, THREAD_FILE, type Tool } from "./model.ts";
 
+const FAILED_CALL = "a failed call";
+
 type Conversation = {
   /** What continues the work when a peer replies, by the id of the question. */
   readonly waiting: Map<string, Resume>;
@@ -61,7 +63,11 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
         hasHandedOver = true;
       },
       ask: async (to, text, tool: Tool, resume) => {
-        const sent = await request(to, text, tool);
+        // A call that fails can still have sent the question. A model would recognise its reply.
+        const sent = await request(to, text, tool).catch((error) => {
+          waiting.set(FAILED_CALL, resume);
+          throw error;
+        });
         const hasEnded = sent.state !== undefined && sent.state !== "waiting" && sent.state !== "working";
         if (hasEnded) return sent;
         waiting.set(sent.id, resume);
@@ -69,10 +75,11 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
       },
     };
     if (holder.kind === "declared") Object.assign(means, { handOver: undefined, asksOnlyRoles: true });
+    const onReply = waiting.get(message.replyTo) ?? waiting.get(FAILED_CALL);
     let ending: Ending | undefined;
     if (message.replyTo === undefined) ending = await handle(model, holder, message.text, means);
-    else if (!waiting.has(message.replyTo)) return "What is this about?";
-    else ending = waiting.get(message.replyTo)({ state: message.state ?? stateIn(message.text), text: message.text });
+    else if (onReply === undefined) return "What is this about?";
+    else ending = onReply({ state: message.state ?? stateIn(message.text), text: message.text });
 
     if (ending === undefined) return "I will get back to you.";
     if (ending.state === "failed") await call("cotal_yield", { status: "blocked", note: ending.text });
