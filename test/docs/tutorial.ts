@@ -6,7 +6,9 @@
  *   ids and durations may differ.
  * - Those lines also give the answers: the key after `[l] later: `, and the note after the question for one.
  * - A `js` block is saved under the name in its first line.
- * - `ID` in a command is the first request id that the previous step showed.
+ * - A `yaml` block is one agent of `cotal.yaml`, and replaces the agent of that name.
+ * - `ID` in a command is the first request id that the previous step showed, and `APPROVAL` the first approval's id.
+ * - A reader repeats `cotal approvals` until it lists something, so that step first waits for an approval.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -17,7 +19,8 @@ import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
 import { blocksOf, programNameOf, readPage } from "./pages.ts";
 import { DATA_FORMAT } from "../../shared/daemon/migrations/versions.ts";
 
-export type Step = { readonly script: string; readonly lines: readonly string[] };
+/** A step with a `teamEntry` edits the team file, and has no script. */
+export type Step = { readonly script: string; readonly lines: readonly string[]; readonly teamEntry?: string };
 export type Reader = { readonly home: string; readonly env: Readonly<Record<string, string | undefined>> };
 
 /** The heading after the first task of the coding tutorial. */
@@ -30,6 +33,8 @@ const STEP_TIMEOUT_MS = 300_000;
 const COLUMNS = 200;
 const JSON_COLUMNS = 4000;
 const REQUEST_ID = /req_[\da-f]+/;
+const APPROVAL_ID = /^[\da-f]{12}(?= +from )/m;
+const WAIT_FOR_APPROVAL = `until cotal approvals --json | grep '"approval"' > /dev/null; do sleep 1; done`;
 /** Matches a commit such as `5f0c9a7`, or the id of a request or a run. */
 const ID = /\b(?:(?:req_)?[\da-f]{7,40}|[a-z2-7]{16})\b/g;
 /** Matches ` 3 s` or ` 1 min 12 s` after a stage. */
@@ -46,10 +51,12 @@ export function tutorialSteps(file: string, { endHeading, ports = {} }: StepOpti
   const page = readPage(file).replaceAll(/(?<=127\.0\.0\.1:)\d+/g, (port) => String(ports[port] ?? port));
   const end = endHeading === undefined ? page.length : page.indexOf(`\n## ${endHeading}\n`);
   assert(end > 0, `${file} has no heading ${endHeading}`);
-  const steps: { script: string; lines: string[] }[] = [];
+  const steps: (Step & { lines: string[] })[] = [];
   for (const { language, text, mark } of blocksOf(page.slice(0, end))) {
     if (mark !== undefined) continue;
-    if (language === "sh") steps.push({ script: text, lines: [] });
+    if (text === "cotal approvals") steps.push({ script: `${WAIT_FOR_APPROVAL}\n${text}`, lines: [] });
+    else if (language === "sh") steps.push({ script: text, lines: [] });
+    else if (language === "yaml") steps.push({ script: "", lines: [], teamEntry: text });
     else if (language === "js") steps.push({ script: `cat > ${programNameOf(text)} <<'END'\n${text}\nEND`, lines: [] });
     else steps.at(-1)?.lines.push(...text.split("\n").filter((line) => !["", "…"].includes(line.trim())));
   }
@@ -74,8 +81,13 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   let cwd = home;
   let shown = "";
   let requestId = "ID";
+  let approvalId = "APPROVAL";
   for (const step of steps) {
-    const script = step.script.replaceAll(/\bID\b/g, requestId);
+    if (step.teamEntry !== undefined) {
+      replaceAgent(join(cwd, "cotal.yaml"), step.teamEntry);
+      continue;
+    }
+    const script = step.script.replaceAll(/\bID\b/g, requestId).replaceAll(/\bAPPROVAL\b/g, approvalId);
     const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${script}`, directoryFile];
     const cols = script.includes("curl ") ? JSON_COLUMNS : COLUMNS;
     const terminal = startTerminal(command, { cwd, env, cols }, STEP_TIMEOUT_MS);
@@ -86,6 +98,7 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
       assert.equal(hasFailed, step.script.endsWith("# fails"), `${step.script}\n${rows.join("\n")}`);
       assertShows(rows, step.lines);
       requestId = REQUEST_ID.exec(rows.join("\n"))?.[0] ?? "ID";
+      approvalId = APPROVAL_ID.exec(rows.join("\n"))?.[0] ?? "APPROVAL";
       shown += `${rows.join("\n")}\n`;
     } finally {
       terminal.kill();
@@ -93,6 +106,15 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
     cwd = readFileSync(directoryFile, "utf8").trimEnd();
   }
   return shown;
+}
+
+function replaceAgent(file: string, entry: string): void {
+  const [name = ""] = entry.split("\n");
+  const earlierEntry = new RegExp(`^${RegExp.escape(name)}(?:\\n {4}.*)+`, "m");
+  const text = readFileSync(file, "utf8");
+  assert.match(text, earlierEntry);
+  const edited = text.replace(earlierEntry, () => entry);
+  writeFileSync(file, edited);
 }
 
 async function answerQuestions(terminal: Terminal, { lines }: Step): Promise<void> {
