@@ -20,6 +20,7 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ["shared/identity/client/agent-secret.ts", "unreachable.ts"],
   ["shared/identity/keys/creds.ts", "unreachable.ts"],
   ["shared/identity/keys/user-jwt.ts", "unreachable.ts"],
+  ["shared/messaging/client/inbox/hold-log.ts", "hold-log.ts"],
   ["shared/sdk/session/runner-link.ts", "unreachable.ts"],
 ]);
 

@@ -44,6 +44,7 @@ import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
 import { a2a } from "./manager/a2a.ts";
+import { killed } from "./manager/killed.ts";
 import { modelAgents } from "./manager/model-agents.ts";
 import { requests } from "./manager/requests.ts";
 import { requestRate } from "./requests/rate.ts";
@@ -74,6 +75,7 @@ const INSTALLED: Benches = {
   "request-rate": requestRate,
   a2a,
   "model-agents": modelAgents,
+  killed,
   ticket,
   sync,
   history,

@@ -185,7 +185,8 @@ async function openModelDriver(
 async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
   const options = managedAgent(join(runner.dir, AgentFile.Access));
   const limits = { roleHeld: heldRoleRequests(runner) };
-  const session = await connect({ ...options, limits, deferPresence: true, signal: runner.stopping });
+  const launch = { id: randomUUID(), directory: join(runner.dir, AgentFile.Holds) };
+  const session = await connect({ ...options, limits, launch, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
   // It is still open after a failed start, or a stop that has hung.
   void whenAborted(runner.ended).then(session.close);

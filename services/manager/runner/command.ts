@@ -1,9 +1,10 @@
 /** Works out an agent program's command line and environment from its persona and preset. */
+import { randomUUID } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { peersOf } from "../../../shared/agents/files/peers.ts";
 import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
-import { RUNNER_SOCKET_VARIABLE } from "../../../shared/identity/contract/program-link.ts";
+import { LAUNCH_VARIABLES, RUNNER_SOCKET_VARIABLE } from "../../../shared/identity/contract/program-link.ts";
 import { nodeProgram } from "../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "../../../shared/agents/programs/environment.ts";
@@ -93,6 +94,9 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
         ? {
             [ACCESS_VARIABLE]: join(dir, user === undefined ? AgentFile.Access : AgentFile.ProgramAccess),
             [RUNNER_SOCKET_VARIABLE]: agentSocketPath(dir, launch, "sdk"),
+            [LAUNCH_VARIABLES.id]: randomUUID(),
+            [LAUNCH_VARIABLES.directory]:
+              user === undefined ? join(dir, AgentFile.Holds) : join(user.home, ".cotal-holds"),
           }
         : { COTAL_MCP_SOCKET: mcpSocket }),
       ...(found.preset === "scripted"

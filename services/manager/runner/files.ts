@@ -29,6 +29,8 @@ export const AgentFile = {
   Results: "results",
   /** Marks the prompts that must not be repeated (`work/prompt-marks.ts`). */
   Prompted: "prompted",
+  /** The logs of the messages that the agent's sessions hold (`shared/messaging/client/inbox/hold-log.ts`). */
+  Holds: "holds",
   Transcript: "transcript.jsonl",
   OlderTranscript: "transcript.1.jsonl",
   /** The end of a transferred transcript, which is shown to the agent with its first prompt. */

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import type { SessionOptions } from "../../sdk/session/options.ts";
-import { RUNNER_SOCKET_VARIABLE } from "../contract/program-link.ts";
+import { LAUNCH_VARIABLES, RUNNER_SOCKET_VARIABLE } from "../contract/program-link.ts";
 import { agentExchange } from "./agent-exchange.ts";
 import type { AgentSecret } from "./agent-secret.ts";
 import type { AgentCredentials, LocalCredentials } from "./identity.ts";
@@ -32,11 +32,19 @@ export function managedAgent(file: string | undefined = process.env[ACCESS_VARIA
       "start it with cotal spawn, from a persona with agent: program",
     );
   }
-  const runnerSocket = file === process.env[ACCESS_VARIABLE] ? process.env[RUNNER_SOCKET_VARIABLE] : undefined;
-  const access = { ...readAccess(file), ...(runnerSocket !== undefined && { runnerSocket }) };
+  const access = { ...readAccess(file), ...(file === process.env[ACCESS_VARIABLE] && optionsFromRunner(process.env)) };
   const { credentials } = access;
   if (credentials.kind !== "agent") return { ...access, credentials };
   return { ...access, credentials: { ...credentials, exchange: agentExchange(credentials.exchange) } };
+}
+
+function optionsFromRunner(env: NodeJS.ProcessEnv): Pick<SessionOptions, "runnerSocket" | "launch"> {
+  const runnerSocket = env[RUNNER_SOCKET_VARIABLE];
+  const [id, directory] = [env[LAUNCH_VARIABLES.id], env[LAUNCH_VARIABLES.directory]];
+  return {
+    ...(runnerSocket !== undefined && { runnerSocket }),
+    ...(id !== undefined && directory !== undefined && { launch: { id, directory } }),
+  };
 }
 
 function readAccess(file: string): AgentAccess {

@@ -5,6 +5,8 @@
 
 /** Names the socket. */
 export const RUNNER_SOCKET_VARIABLE = "COTAL_RUNNER_SOCKET";
+/** The fields of the session's option `launch`. */
+export const LAUNCH_VARIABLES = { id: "COTAL_LAUNCH_ID", directory: "COTAL_LAUNCH_DIRECTORY" } as const;
 
 export const FromProgram = {
   /** The session has begun to fetch its role's requests. */

@@ -47,6 +47,8 @@ export type SessionOptions = {
   readonly signal?: AbortSignal;
   /** Set by `managedAgent`, so that the agent's manager can drain the session. */
   readonly runnerSocket?: string;
+  /** Set by `managedAgent`, so that after a crash the session gets the agent's unfinished messages again at once. */
+  readonly launch?: { readonly id: string; readonly directory: string };
 };
 
 /** Connection settings resolved from the options and the join link. */

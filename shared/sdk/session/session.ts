@@ -223,6 +223,7 @@ function buildSession(deps: SessionDeps): {
     denials,
     call,
     daemons,
+    launch: options.launch,
     now: clock,
   });
   const liveness = (service: ProbedService): Promise<LivenessGrade> =>

@@ -5,9 +5,13 @@
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-const [sdk, mode] = process.argv.slice(2);
+const [sdk, mode, outside] = process.argv.slice(2);
 const { connect, managedAgent } = await import(sdk);
-const { runnerSocket, ...withoutLink } = managedAgent();
+/** In the mode `outside`, no manager has started the program, and it signs in to a local space. */
+async function ownOptions({ module, state, servers, role }) {
+  return { servers, role, credentials: (await import(module)).signedIn({ actor: role, state }) };
+}
+const { runnerSocket, ...withoutLink } = mode === "outside" ? await ownOptions(JSON.parse(outside)) : managedAgent();
 // The SDK of version 0.7.0 has no link to the runner.
 const session = await connect(mode === "unlinked" ? withoutLink : { ...withoutLink, runnerSocket });
 

@@ -124,7 +124,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     for (const entry of entries) entry.acknowledger = undefined;
   }
 
-  /** Requests that start together share one write. If the process dies before it, the broker offers them again only after a minute. */
+  /** Requests that start together share one write. */
   adoptSoon(input: Input): void {
     if (this.#toAdopt.push(input) > 1) return;
     setImmediate(() => {

@@ -17,6 +17,7 @@ import type { Call } from "../../../endpoints/client/caller.ts";
 import type { DenialWatch } from "../../../core/broker/connection/denials.ts";
 import { type DurableRail, type DurableReader, createDurableReader } from "./durable.ts";
 import type { Events } from "../events.ts";
+import { type AgentLaunch, openHoldLog } from "./hold-log.ts";
 import type { InFlightMessages } from "./in-flight.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
 import type { InboxItem } from "./item.ts";
@@ -46,6 +47,7 @@ export type InboxConsumersOptions = {
   readonly call: Call;
   /** Reads the daemons' principals from the space settings. */
   readonly daemons: () => Promise<Readonly<Record<string, string>>>;
+  readonly launch: AgentLaunch | undefined;
   /** Monotonic milliseconds. */
   readonly now: () => number;
 };
@@ -103,6 +105,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
     const enqueue = (item: InboxItem): void => mailbox.push(Lane.Durable, item);
     const subject = spaceSubjects(space).dlv(me, identity.uid);
     const copies = { subject, events, deliver: enqueue, hidden: options.hidden, inFlight: options.inFlight };
+    const logName = [space, identity.uid, durable, isRoleQueue ? taker?.epoch() : ""].join(" ");
     const reader = createDurableReader({
       nc,
       rail,
@@ -132,6 +135,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       },
       ...(rail === "durable" ? { copies: { ...createBackstop(copies), call: options.call } } : {}),
       onState: stateListener(rail, durable),
+      log: rail === "durable" ? undefined : openHoldLog(logName, options.launch),
       now: options.now,
     });
     readers.set(rail, reader);

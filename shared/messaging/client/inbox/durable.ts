@@ -21,6 +21,7 @@ import type { Backstop } from "./backstop.ts";
 import { createAbsenceCheck } from "./absence.ts";
 import { createAckBatcher } from "./ack-batcher.ts";
 import type { Events } from "../events.ts";
+import type { HoldLog } from "./hold-log.ts";
 import { type AckSubject, type Hold, type Identity, createHolds } from "./unacknowledged.ts";
 import { type InboxItem, makeItem } from "./item.ts";
 import { type PullState, createPullLoop } from "./pull.ts";
@@ -60,6 +61,7 @@ export type DurableOptions = {
   /** Set only when reading stored copies of posts. It then parses and passes on each message, in place of `deliver`. */
   readonly copies?: Backstop & { readonly call: Call };
   readonly onState: (state: PullState, before: PullState) => void;
+  readonly log?: HoldLog | undefined;
   readonly now: () => number;
 };
 
@@ -104,6 +106,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     ackWaitMs: options.ackWaitMs,
     isUp: options.isUp,
     now: options.now,
+    log: options.log,
     onLapsed: (id) => events.emit({ type: "lapsed", rail, id }),
     onSettled: ({ key }, acked) => {
       if (acked) {
@@ -218,6 +221,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     onOutcome: (outcome) => (outcome === "answered" ? stranded?.onResponse() : stranded?.onDisturbance()),
     now: options.now,
   });
+  for (const subject of options.log?.takeAbandoned() ?? []) publishAck(subject, nakBody(0));
   loop.kick();
 
   return {
@@ -244,6 +248,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
       stranded?.stop();
       void catchUp?.stop();
       holds.stop();
+      options.log?.close();
       flush();
     },
   };

@@ -12,7 +12,9 @@
  *    forgotten and the broker redelivers it.
  */
 import { TransientMap } from "../../../core/async/transient-map.ts";
+import { ackTimeMs } from "../../../core/contract/ack-subject.ts";
 import { AckBody, type AckInfo, nakBody } from "../../../core/contract/broker-subjects.ts";
+import type { HoldLog } from "./hold-log.ts";
 
 export type DeliveryCount = { deliveries: number };
 
@@ -57,6 +59,7 @@ export type HoldsOptions = {
   readonly onSettled: (identity: Identity, acked: boolean) => void;
   /** Called when a message's ack wait may have expired. */
   readonly onLapsed: (label: string) => void;
+  readonly log?: HoldLog | undefined;
 };
 
 /** An ack subject and its parsed fields. */
@@ -107,6 +110,7 @@ type HoldOperations = {
   readonly drop: (held: HeldMessage) => void;
   readonly isAlive: (held: HeldMessage) => boolean;
   readonly renew: (held: HeldMessage) => void;
+  readonly addToLog: (held: HeldMessage) => void;
 };
 
 function updateDeliveryCount({ shown, deliveries }: HeldMessage): void {
@@ -148,6 +152,7 @@ class MessageHold implements Hold {
   }
   startRenewing(): void {
     this.#copy.unshown = false;
+    this.#operations.addToLog(this.#copy);
   }
   forget(): void {
     this.#operations.drop(this.#copy);
@@ -158,6 +163,8 @@ class MessageHold implements Hold {
 const RENEWALS = 3;
 /** The broker's timer starts before ours, so only this fraction of the ack wait is relied on. */
 const SAFE_FRACTION = 0.9;
+/** A message that crashes its handler must not use up an agent's restarts. So later deliveries wait for the ack wait. */
+const MAX_LOGGED_DELIVERIES = 2;
 
 export function createHolds(options: HoldsOptions): Holds {
   const byIdentity = new TransientMap<string, HeldMessage>();
@@ -165,9 +172,19 @@ export function createHolds(options: HoldsOptions): Holds {
   const delayedUntil = new Map<number, number>();
   const renewEveryMs = options.ackWaitMs / RENEWALS;
 
+  const addToLog = ({ replies, renewedAt, unshown, deliveries, settled }: HeldMessage): void => {
+    if (options.log === undefined || settled || deliveries > MAX_LOGGED_DELIVERIES) return;
+    const since = Date.now() - (options.now() - renewedAt);
+    for (const { seq, subject } of replies) {
+      // Only a take shows that a role request has not waited in the socket for so long that another holder has it.
+      const start = unshown ? Math.min(since, ackTimeMs(subject)) : since;
+      options.log.add(seq, subject, start + options.ackWaitMs * SAFE_FRACTION);
+    }
+  };
   const settle = (held: HeldMessage, body: string, acked: boolean): void => {
     if (held.settled) return;
     held.settled = true;
+    for (const { seq } of held.replies) options.log?.remove(seq, acked);
     byIdentity.delete(held.identity.same);
     for (const { subject } of held.replies) options.publish(subject, body);
     options.onSettled(held.identity, acked);
@@ -183,6 +200,7 @@ export function createHolds(options: HoldsOptions): Holds {
   const drop = (held: HeldMessage): void => {
     if (held.settled) return;
     held.settled = true;
+    for (const { seq } of held.replies) options.log?.remove(seq, false);
     byIdentity.delete(held.identity.same);
     options.onSettled(held.identity, false);
   };
@@ -210,7 +228,9 @@ export function createHolds(options: HoldsOptions): Holds {
         options.onLapsed(held.label);
         continue;
       }
-      if (options.isUp()) restartAckWait(held);
+      if (!options.isUp()) continue;
+      restartAckWait(held);
+      addToLog(held);
     }
   };
   const timer = setInterval(renew, renewEveryMs / 2);
@@ -226,6 +246,7 @@ export function createHolds(options: HoldsOptions): Holds {
     updateDeliveryCount(held);
     held.renewedAt = options.now();
     held.lapsed = false;
+    addToLog(held);
   };
 
   const operations: HoldOperations = {
@@ -233,6 +254,7 @@ export function createHolds(options: HoldsOptions): Holds {
     nak,
     drop,
     isAlive,
+    addToLog,
     renew: (held) => restartAckWait(held, options.publishNow),
   };
 
