@@ -53,6 +53,8 @@ import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
 import { storage, storageHeap, storageRun } from "./space/storage.ts";
 import { history } from "./tickets/history.ts";
+import { rivals } from "./rivals/rivals.ts";
+import { slowDisk } from "./rivals/slow-disk.ts";
 import { sync } from "./tickets/sync.ts";
 import { ticket } from "./tickets/ticket.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
@@ -77,6 +79,8 @@ const INSTALLED: Benches = {
   "model-agents": modelAgents,
   killed,
   ticket,
+  rivals,
+  "slow-disk": slowDisk,
   sync,
   history,
   "service-call": serviceCall,

@@ -1,5 +1,6 @@
 /** Memory and CPU time of a process, as the kernel counts it. */
 import { readFileSync, readdirSync } from "node:fs";
+import { readIfThere } from "../../../shared/core/files.ts";
 
 export const residentMiB = (pid: number): number => shown(pid, "VmRSS");
 
@@ -39,4 +40,12 @@ export function schedulerCounts(pids: readonly number[]) {
   );
   const total = (field: number): number => threads.reduce((sum, fields) => sum + Number(fields[field]), 0);
   return { atMs: performance.now(), cpuNs: total(0), wakeups: total(2) };
+}
+
+/** The process and its descendants. */
+export function processTree(pid: number): number[] {
+  const children = readdirSync(`/proc/${pid}/task`).flatMap(
+    (thread) => readIfThere(`/proc/${pid}/task/${thread}/children`)?.match(/\d+/g) ?? [],
+  );
+  return [pid, ...children.flatMap((child) => processTree(Number(child)))];
 }
