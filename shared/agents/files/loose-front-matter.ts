@@ -9,7 +9,7 @@
 import { type CotalError, badRequest } from "../../core/contract/errors.ts";
 import { FIELD_NAMES } from "./persona.ts";
 import { IGNORED_FIELDS } from "./subagent-fields.ts";
-import { type YamlFile, parseYamlFile, similarName, visibleText } from "./yaml-file.ts";
+import { type YamlFile, type YamlSource, parseYamlFile, similarName, visibleText } from "./yaml-file.ts";
 
 const KNOWN_FIELDS = new Set([...FIELD_NAMES, ...IGNORED_FIELDS.keys(), "color", "<<"]);
 const TOOL_LISTS = ["tools", "disallowedTools"];
@@ -24,18 +24,18 @@ const count = (text: string, pattern: RegExp): number => text.match(pattern)?.le
 const hasOpenQuote = (value: string): boolean => /^["']/.test(value) && !value.includes(value.charAt(0), 1);
 
 /** `lines` are numbered as in the file. */
-export function parseFrontMatter(lines: readonly string[], file: string): YamlFile {
-  const strict = tryYaml(lines, file);
+export function parseFrontMatter(lines: readonly string[], file: string, source: YamlSource = {}): YamlFile {
+  const strict = tryYaml(lines, file, source);
   if (strict !== undefined && typeof (strict.fields["description"] ?? "") === "string") return strict;
   const warnings: string[] = [];
-  const yaml = parseYamlFile(quoteDescription(lines, file, warnings).map(quoteValue).join("\n"), file);
+  const yaml = parseYamlFile(quoteDescription(lines, file, warnings).map(quoteValue).join("\n"), file, source);
   yaml.warnings.push(...warnings);
   return yaml;
 }
 
-function tryYaml(lines: readonly string[], file = ""): YamlFile | undefined {
+function tryYaml(lines: readonly string[], file = "", source: YamlSource = {}): YamlFile | undefined {
   try {
-    return parseYamlFile(lines.join("\n"), file);
+    return parseYamlFile(lines.join("\n"), file, source);
   } catch {
     return undefined;
   }

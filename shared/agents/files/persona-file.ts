@@ -33,7 +33,7 @@ export type PersonaDraft = PersonaFields &
   ModelFields &
   Pick<Persona, "name" | "instructions" | "metadata">;
 
-/** Chooses which fields of the front matter are used. */
+/** For text that Cotal has stored: chooses which fields of the front matter are used. */
 type FieldFilter = (fields: Readonly<Record<string, unknown>>, yaml: YamlFile) => Readonly<Record<string, unknown>>;
 
 export const readPersonaFile = (path: string): ParsedPersona =>
@@ -53,7 +53,7 @@ export function parsePersonaDraft(
   text: string,
   file: string,
   agent?: PresetName,
-  filter: FieldFilter = (fields) => fields,
+  filter?: FieldFilter,
 ): { draft: PersonaDraft; yaml: YamlFile } {
   if (Buffer.byteLength(text) > MAX_PERSONA_BYTES) {
     throw badRequest(`${file} is too large: the limit is ${MAX_PERSONA_BYTES} bytes`, "shorten the instructions");
@@ -68,9 +68,10 @@ export function parsePersonaDraft(
     throw badRequest(`${file}:${start + 1}: the front matter is not closed`, "add a --- line before the instructions");
   }
   // The empty lines keep YAML's line numbers equal to the file's.
-  const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file);
+  const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file, { isStored: filter !== undefined });
   const name = chooseName(yaml, parsePath(file).name);
-  const fields = parsePersonaFields({ ...filter(omitEmpty(yaml.fields), yaml), name }, yaml, [], agent);
+  const given = omitEmpty(yaml.fields);
+  const fields = parsePersonaFields({ ...(filter?.(given, yaml) ?? given), name }, yaml, [], agent);
   const instructions = lines.slice(end + 1).join("\n");
   return { draft: { ...fields, name, instructions: instructions.trim() }, yaml };
 }

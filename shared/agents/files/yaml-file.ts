@@ -31,10 +31,14 @@ const MAX_ALIASES = 200;
 const MAX_PATH_LENGTH = 65;
 const FIX_HINT = "correct the file and try again";
 
-const nestedTooDeeply = (file: string): Error => badRequest(`${file}: invalid YAML: it is nested too deeply`, FIX_HINT);
+const nestedTooDeeply = (file: string): Error =>
+  badRequest(`${file}: invalid YAML: it is nested too deeply`, "flatten it to at most 32 levels");
+
+/** Text that Cotal has stored was accepted then, so only the stack limits its depth. */
+export type YamlSource = { readonly isStored?: boolean };
 
 /** Throws `bad-request` unless the text is one YAML map. */
-export function parseYamlFile(text: string, file: string): YamlFile {
+export function parseYamlFile(text: string, file: string, { isStored = false }: YamlSource = {}): YamlFile {
   const warnings = checkComments(text, file);
   const lines = new LineCounter();
   const at = (offset: number): string => `${file}:${lines.linePos(offset).line}`;
@@ -50,7 +54,7 @@ export function parseYamlFile(text: string, file: string): YamlFile {
       "indent with spaces, and quote values that contain a colon or start with * or >",
     );
   }
-  const fields = toValue(document, file) ?? {};
+  const fields = toValue(document, file, isStored ? Infinity : MAX_PATH_LENGTH) ?? {};
   if (!isObject(fields)) throw badRequest(`${at(0)}: expected lines of the form "field: value"`, FIX_HINT);
 
   const describe: YamlFile["describe"] = (path, problem) =>
@@ -85,11 +89,11 @@ function parseSyntax(text: string, file: string, lines: LineCounter): Document {
 }
 
 /** Converts the document to plain data. Numbers and booleans keep their source text, so `4.10` is not read as 4.1. */
-function toValue(document: Document, file: string): unknown {
+function toValue(document: Document, file: string, maxPathLength: number): unknown {
   try {
     visit(document, {
       Collection: (_, _node, path) => {
-        if (path.length > MAX_PATH_LENGTH) throw new RangeError();
+        if (path.length > maxPathLength) throw new RangeError();
       },
       Scalar: (_, node) => {
         if (typeof node.value === "number" || typeof node.value === "boolean") node.value = node.source;

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
+import { parseDefinedPersona, parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
 import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { refusal } from "../../support/refusal.ts";
@@ -99,6 +100,18 @@ describe("persona files", () => {
     expect(refusal(() => persona(`tags: ${"[".repeat(20_000)}${"]".repeat(20_000)}`)).code).toBe("bad-request");
   });
 });
+
+test.each(["", "description: Reviews: anything\n"])(
+  "a stored persona loads with a field that is too deep for a file: %j",
+  (more) => {
+    const text = `---\n${more}agent: gemini\nrole: qa\nnotes:\n  ${"{a: ".repeat(200)}1${"}".repeat(200)}\n---\nReview.\n`;
+    expect(refusal(() => parseDefinedPersona(text, "ada.md")).message).toMatch(/nested too deeply/);
+    expect(parseStoredPersona(text, "ada.md")).toMatchObject({
+      persona: { agent: "gemini", role: "qa", instructions: "Review." },
+      warnings: [expect.stringContaining("notes: this field has no effect")],
+    });
+  },
+);
 
 describe("team files", () => {
   test.each([100, 1000, 3000, 20_000])("a value that is nested %i levels deep is refused with that cause", (depth) => {
