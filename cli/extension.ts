@@ -33,6 +33,9 @@ export type DoctorChecks = {
   readonly personas: (session: Session, all: readonly PersonaInfo[]) => Promise<readonly PersonaInfo[]>;
 };
 
+/** What a user must change or check after an upgrade. */
+export type UpgradeStep = Pick<Note, "message" | "next">;
+
 export type CliApplication = {
   readonly commands: readonly CommandEntry[];
   /** By the name of a command of the core, what adds subcommands to it. */
@@ -41,6 +44,8 @@ export type CliApplication = {
   /** Shows the progress of its own runs in another way than step by step. */
   readonly follower: () => Promise<FollowRun>;
   readonly doctor: () => Promise<DoctorChecks>;
+  /** For the project of a team file, which need not exist. */
+  readonly upgradeSteps: () => Promise<(teamFile: string) => UpgradeStep[]>;
   readonly triggers: () => Promise<TriggerHooks>;
   /** Further tools of `cotal mcp`. */
   readonly mcpTools: (invocation: Invocation<McpOptions>) => Promise<Tool[]>;

@@ -7,7 +7,7 @@ import { restoreSpaces, resumeWork, unpackHostFiles } from "./backup/restore.ts"
 import { saveBackup } from "./backup/save.ts";
 import { Checkout } from "./checkout.ts";
 import { EnvFile } from "./env-file.ts";
-import { renameSettings } from "./migrations/setting-names.ts";
+import { renameSettings, reportSettingSteps } from "./migrations/setting-names.ts";
 import {
   assertLost,
   beginGrowth,
@@ -51,7 +51,8 @@ async function runStep([step, ...args]: readonly string[], out: Output): Promise
     case "enable-profiles":
       return enableProfiles(checkout, args, out);
     case "rename-settings":
-      return renameSettings(checkout, out);
+      renameSettings(checkout, out);
+      return reportSettingSteps(checkout, out);
     case "base-files":
       return out.lines(baseFiles(checkout).join(":"));
     case "generate":

@@ -21,6 +21,7 @@ export const CODING: CliApplication = {
   stepViews: async () => (await import("./progress/step-views.ts")).STEP_VIEWS,
   follower: async () => (await import("./follower.ts")).followStages,
   doctor: async () => (await import("./doctor.ts")).DOCTOR_CHECKS,
+  upgradeSteps: async () => (await import("./migrations/upgrade-steps.ts")).codingUpgradeSteps,
   triggers: async () => (await import("./triggers/hooks.ts")).TRIGGER_HOOKS,
   mcpTools: async (invocation) => [(await import("./review/mcp-tool.ts")).reviewTool(invocation)],
   projectRequests: async () => (await import("./project-requests.ts")).TASK_REQUESTS,

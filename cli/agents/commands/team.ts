@@ -1,8 +1,7 @@
 /** `cotal team`: checks a team file, makes the space match it, or stops its agents. */
 import { existsSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { dirname } from "node:path";
 import { type Command, Option } from "commander";
-import { findProject } from "../../../shared/local/project.ts";
 import { defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import { NO_APPLICATION } from "../../../shared/agents/files/team-application.ts";
 import { TEAM_FILE, type Team, readTeamFile, readTeamYaml } from "../../../shared/agents/files/team-file.ts";
@@ -17,6 +16,8 @@ import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
 import { bearerToken } from "../../../shared/local/sign-in/secret-file.ts";
 import { KEPT_SECRET, SecretFolder } from "../team/application/secrets.ts";
 import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/reconcile.ts";
+import { findTeamFile } from "../team/find-file.ts";
+import { type UpgradeOption, upgradeNotes, upgradeOption } from "../team/upgrade-notes.ts";
 import { placePersonas } from "../team/programs.ts";
 import { checkVariables } from "../team/variables.ts";
 import { applicationTable, rightsTable } from "../team/rights.ts";
@@ -40,7 +41,7 @@ export function registerTeam(program: Command): void {
     add(
       "check",
       "Validate the team file, show where each right comes from, and look for the agents' programs. Needs no space.",
-    ),
+    ).addOption(upgradeOption()),
     check,
   );
   const upCommand = add(
@@ -68,14 +69,14 @@ export function registerTeam(program: Command): void {
   handle(secretCommand, printSecret);
 }
 
-function findTeamFile(): string {
-  const project = existsSync(TEAM_FILE) ? undefined : findProject(".");
-  return project === undefined ? TEAM_FILE : relative(".", join(project, TEAM_FILE));
-}
-
 /** The exit code depends only on the files, because the manager may have another environment than this shell. */
-async function check({ options, out }: Invocation<TeamOptions>, file = options.file ?? findTeamFile()): Promise<void> {
-  const { personas, rights, roles, application } = loadTeam(out, file);
+async function check(
+  invocation: Invocation<TeamOptions & UpgradeOption>,
+  file = invocation.options.file ?? findTeamFile(),
+): Promise<void> {
+  const { out } = invocation;
+  const team = loadTeam(out, file);
+  const { personas, rights, roles, application } = team;
   const rows = personas.map(({ name: persona, agent, role, subscribe, allowSubscribe, allowPublish }) => {
     const name = defaultAgentName(persona);
     const channels = { subscribe, allowSubscribe, allowPublish };
@@ -94,6 +95,11 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
   out.lines(...applicationTable(application));
   if (application.publications.length + application.schedules.length > 0)
     (await import("../team/application/workflows.ts")).loadWorkflows(out, application);
+  const steps = await upgradeNotes(invocation, file, team);
+  printLaunchFindings(
+    out,
+    steps.map(({ check: about, level, message, next }) => ({ about, level, message, next })),
+  );
   const findings = checkInThisShell(personas, dirname(file));
   const invalid = findings.find(({ about }) => about === RESTRICTION_FINDING);
   printLaunchFindings(

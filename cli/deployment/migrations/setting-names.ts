@@ -2,12 +2,7 @@
 import type { Output } from "../../core/output/output.ts";
 import type { Checkout } from "../checkout.ts";
 import { EnvFile } from "../env-file.ts";
-
-const NEW_NAMES = new Map([
-  ["COTAL_AUTH_FACE", "COTAL_AUTH_LOOPBACK"],
-  ["COTAL_FACE_PORTS", "COTAL_LOOPBACK_PORT"],
-  ["COTAL_SECOND_FACE_PORTS", "COTAL_SECOND_LOOPBACK_PORT"],
-]);
+import { NEW_NAMES, settingSteps } from "./setting-steps.ts";
 
 /** If a setting has a value under both names, the new name's applies. */
 export function renameSettings(checkout: Checkout, out: Pick<Output, "lines">): void {
@@ -20,4 +15,10 @@ export function renameSettings(checkout: Checkout, out: Pick<Output, "lines">): 
   }
   env.save();
   out.lines(...renamed.map(([name, newName]) => `Renamed ${name} to ${newName} in .env.`));
+}
+
+/** Prints the steps that only the operator can take. */
+export function reportSettingSteps(checkout: Checkout, out: Pick<Output, "lines">): void {
+  const steps = settingSteps(new EnvFile(checkout, ".env").values());
+  out.lines(...steps.flatMap(({ message, next }) => [`Note: ${message}`, `  next: ${next}`]));
 }

@@ -2,6 +2,8 @@
 import type { Command } from "commander";
 import manifest from "../../../package.json" with { type: "json" };
 import { type Diagnosis, asFinding, diagnoseEverything } from "../doctor/diagnosis.ts";
+import { findTeamFile } from "../../agents/team/find-file.ts";
+import { type UpgradeOption, upgradeNotes, upgradeOption } from "../../agents/team/upgrade-notes.ts";
 import { wakeTarget } from "../../core/connection/connect.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { capacityLines } from "../doctor/capacity.ts";
@@ -11,12 +13,16 @@ import { type Invocation, handle } from "../../program.ts";
 import { oneLine, plural } from "../../core/output/text.ts";
 
 export function registerDoctor(program: Command): void {
-  handle(program.command("doctor").description("Check the space for problems and suggest fixes."), doctor);
+  handle(
+    program.command("doctor").description("Check the space for problems and suggest fixes.").addOption(upgradeOption()),
+    doctor,
+  );
 }
 
-async function doctor(invocation: Invocation<object>): Promise<Exit> {
+async function doctor(invocation: Invocation<UpgradeOption>): Promise<Exit> {
   const { out } = invocation;
-  const { findings, notes = [], checked, skipped = [], capacity } = await runChecks(invocation);
+  const { findings, notes: ofSpace = [], checked, skipped = [], capacity } = await runChecks(invocation);
+  const notes = [...ofSpace, ...(await upgradeNotes(invocation, findTeamFile()))];
   for (const { check, message, next } of notes) {
     out.notice(
       { kind: "notice", about: check, message, next },

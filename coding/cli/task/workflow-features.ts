@@ -56,11 +56,11 @@ export function requireFeature(
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `${file} cannot ${feature.action}: that needs ${VERSION_EXPORT} ${feature.since} of the workflow`,
-    HOW_TO_UPDATE,
+    `if it handles that, declare export const ${VERSION_EXPORT} = ${feature.since}; otherwise ${HOW_TO_UPDATE}`,
   );
 }
 
-function declaredVersion(source: string): number | undefined {
+export function declaredVersion(source: string): number | undefined {
   const exported = (parseProgram(source, [])?.body ?? []).flatMap((node) =>
     node.type === "ExportNamedDeclaration" && node.declaration?.type === "VariableDeclaration"
       ? node.declaration.declarations

@@ -32,7 +32,7 @@ export const builtInWorkflow = (): TaskWorkflow => ({
 
 const STORED_IMPORT = storedImportOf(DO_WORKFLOW);
 
-const importsBuiltIn = (source: string): boolean => filesOf(source).some(({ file }) => isBuiltInFile(file));
+export const importsBuiltIn = (source: string): boolean => filesOf(source).some(({ file }) => isBuiltInFile(file));
 
 /** Returns undefined if the project's workflow has errors, after printing them. */
 export function chooseWorkflow(project: string, out: Output): TaskWorkflow | undefined {

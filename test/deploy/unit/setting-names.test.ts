@@ -1,6 +1,6 @@
 /** An upgrade or a restore renames the settings in `.env` that the Compose files no longer read. */
 import { expect, test } from "vitest";
-import { renameSettings } from "../../../cli/deployment/migrations/setting-names.ts";
+import { renameSettings, reportSettingSteps } from "../../../cli/deployment/migrations/setting-names.ts";
 import { checkoutWith } from "../support.ts";
 
 function renamed(text: string) {
@@ -19,6 +19,17 @@ test("each setting keeps its value, the operator is told, and a second run chang
   );
   expect(lines).toContain("Renamed COTAL_FACE_PORTS to COTAL_LOOPBACK_PORT in .env.");
   expect(renamed(text)).toEqual({ text, lines: [] });
+});
+
+test("a setting that needs a decision is reported without its value", () => {
+  const lines: string[] = [];
+  const checkout = checkoutWith({ ".env": "COTAL_BROKER_SYNC=1s\nCOTAL_LOOPBACK_PORT=2\n" });
+  reportSettingSteps(checkout, { lines: (...more) => void lines.push(...more) });
+  expect(lines).toEqual([
+    expect.stringMatching(/^Note: COTAL_BROKER_SYNC in \.env keeps/),
+    expect.stringContaining("next"),
+  ]);
+  expect(lines.join()).not.toContain("1s");
 });
 
 test("the new name's value stays, unless it is empty", () => {
