@@ -22,6 +22,7 @@ import {
 } from "../../../shared/messaging/contract/channel-config.ts";
 import { MemberRow, groupOf, memberOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import { isRunLifecycle } from "../../../shared/identity/rows/runs.ts";
 import { type MembershipIndex, createMembershipIndex } from "./membership-index.ts";
 import { follow } from "../../../shared/core/broker/storage/follow.ts";
 
@@ -82,7 +83,8 @@ export function createMemberCache({ nc, space, group, groups, sweptAcl }: Member
   };
 
   const acl = follow(nc, bucket.acl, ({ key, seq, value }) => {
-    if (parseLifecycle(key) === undefined) return;
+    // A run has no inbox, so it has no copies to get or to sweep.
+    if (parseLifecycle(key) === undefined || isRunLifecycle(key)) return;
     version += 1;
     const before = lists.get(key);
     const after = withFastPath(AclRow).safeParse(value).data;

@@ -3,15 +3,16 @@
  *
  * Invariants
  * 1. A wake-up is only a hint. Writers read the store for themselves, and also wake periodically.
- * 2. Every post, read list change and reconnect wakes all writers.
+ * 2. Every post, read list change and reconnect wakes all writers. A run's read list does not, because a run gets no copies.
  * 3. A subscription sees a post slightly before the stream can return it. One shared poller therefore rechecks the
  *    store's last sequences with backoff, and wakes the writers again if they have advanced.
  */
 import type { NatsConnection, Subscription } from "@nats-io/transport-node";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { kvAll } from "../../../shared/core/contract/broker-subjects.ts";
+import { kvAll, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { isRunLifecycle } from "../../../shared/identity/rows/runs.ts";
 import { follow } from "../../../shared/core/broker/storage/follow.ts";
 
 export type WakeSignal = {
@@ -43,8 +44,14 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
     wakeAll();
     pollerLatch.notify();
   };
-  const subjects = [spaceSubjects(space).chatAll, kvAll(bucket.acl)];
-  const subscriptions: Subscription[] = subjects.map((subject) => nc.subscribe(subject, { callback: onActivity }));
+  const subscriptions: Subscription[] = [
+    nc.subscribe(spaceSubjects(space).chatAll, { callback: onActivity }),
+    nc.subscribe(kvAll(bucket.acl), {
+      callback: (error, message) => {
+        if (error !== null || !isRunLifecycle(kvKeyOf(bucket.acl, message.subject) ?? "")) onActivity();
+      },
+    }),
+  ];
   void onReconnect(nc, onActivity);
   // Only the ACL bucket's last sequence is needed, to detect a changed read list, so its rows are ignored.
   const lists = follow(nc, bucket.acl, ignore, ignore);

@@ -28,5 +28,8 @@ export const runActor = (runId: string): string => `run_${digestHex(digestOf(run
 
 export const isRunActor = (actor: string): boolean => /^run_[0-9a-f]{32}$/.test(actor);
 
+/** `lifecycle` is `owner.actor.uid`. */
+export const isRunLifecycle = (lifecycle: string): boolean => isRunActor(lifecycle.split(".")[1] ?? "");
+
 /** A key in the auth bucket. */
 export const runGrantKey = (actor: string): string => `rungrant.${actor}`;
