@@ -75,11 +75,17 @@ class UnattendedService(UserService):
 
     async def _renew(self) -> Object:
         witness = self.state["witness"]
-        if self.state.get("renewalExpiresAt", 0) > time.time():
-            tokens = await self._request("renew", "renewal", self.state["renewalProof"], witness=witness)
-        else:
+        tokens: Object | None = None
+        if "renewalProof" in self.state:
+            try:
+                tokens = await self._request("renew", "renewal", self.state["renewalProof"], witness=witness)
+            except CotalError as error:
+                # These reasons come with status 401: the proof has expired, or its key was rotated.
+                if not error.code.startswith("proof-"):
+                    raise
+        if tokens is None:
             tokens = await self._request("activate", "idp", self.login.id_token(), witness=witness)
-        self._store(renewalProof=tokens["renewalProof"], renewalExpiresAt=tokens["renewalExpiresAt"])
+        self._store(renewalProof=tokens["renewalProof"])
         return tokens
 
     async def _connect(self, tokens: Object) -> Connection:

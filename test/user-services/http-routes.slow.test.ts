@@ -243,6 +243,21 @@ describe("the host route", () => {
     expect(await host(ann, grant)).toMatchObject({ http: 503 });
     expect((await host(ann, { operation: "caller-policy-list", endpoint })).callers).toEqual([]);
   });
+
+  test("W131S.12 a denial after the binding is recorded, and a repeat does not take effect later", async () => {
+    const { endpoint, register, decide } = await newService();
+    const proposal = await register();
+    const grantee = { owner: ben.owner, actor: "first" };
+    const grant = { operation: "caller-grant", requestId: newId(), endpoint, grantee };
+    const early = await host(ann, grant);
+    expect(early).toMatchObject(denied(409, "conflict"));
+    await decide(proposal);
+
+    const read = { operation: "operation-read", requestId: grant.requestId };
+    expect([await host(ann, read), await host(ann, grant)]).toEqual([early, early]);
+    expect((await host(ann, { operation: "caller-policy-list", endpoint })).callers).toEqual([]);
+    expect(await host(ann, { ...grant, requestId: newId() })).toMatchObject({ http: 200, callers: [{}] });
+  });
 });
 
 describe("the authority route", () => {
@@ -420,6 +435,16 @@ describe("the authority route", () => {
     });
     expect(await status(ofOperation("register", "second"), renewal(credential))).toEqual({ state: "not-found" });
     expect(await status({ ...INSTANCE, name: "other" }, access(credential))).toEqual({ state: "not-found" });
+  });
+
+  test("W131S.25 a witness of another instance is denied, and an earlier one of this instance is stale", async () => {
+    const { ask, registered } = await newService();
+    const witness = await registered();
+    const activate = (change) => ask(ann.proof, "activate", { witness: { ...witness, ...change } });
+    for (const change of [{ lifecycleUid: "a".repeat(26) }, { actor: "other" }, { name: "other" }])
+      expect(await activate(change)).toMatchObject(denied(403, "permission-denied"));
+    expect(await activate({ processEpoch: 7 })).toMatchObject(denied(409, "stale-witness"));
+    expect(await activate({})).toMatchObject({ http: 200, state: "credential" });
   });
 
   test("W131S.25 the 65th request id of an instance is refused, and earlier ones keep working", async () => {

@@ -179,6 +179,31 @@ test.each(PROGRAMS)(
   120_000,
 );
 
+test.each(PROGRAMS)(
+  "W131S.27 $label: a service whose renewal proof is refused activates again with an ID token",
+  async ({ label, start }) => {
+    const service = await assigned(`refused${label}`);
+    const tokenFile = join(space.root, `refused-${label}.token`);
+    writeFileSync(tokenFile, await user().idToken());
+    const first = start(service, user().exchange().url, tokenFile);
+    await json("approve", await first.approval());
+    await first.ready();
+    await first.stop();
+
+    // As after a rotation, the signature does not verify. It is the file's only JWT.
+    const stored = readFileSync(service.stateFile, "utf8");
+    const refused = stored.replace(/(eyJ[\w-]+\.[\w-]+\.)[\w-]+/, `$1${"A".repeat(86)}`);
+    expect(refused).not.toBe(stored);
+    writeFileSync(service.stateFile, refused);
+    const second = start(service, user().exchange().url, tokenFile);
+    await second.ready();
+    await json("service", "allow", service.endpoint, "cli");
+    expect(await call(service.endpoint)).toMatchObject({ code: 0, out: '"A CALL"\n' });
+    await second.stop();
+  },
+  60_000,
+);
+
 async function approved(service, commands) {
   const hosted = hostWith(user(), service, commands);
   await json("approve", await hosted.approval());

@@ -4,8 +4,9 @@
  *
  * Invariants
  * 1. A request that may not manage its service is denied before anything is written.
- * 2. Any other change gets an `svcop` row first, and its answer is stored there. A repeat gets that answer, and changes
- *    nothing. If the first attempt was interrupted, the repeat runs it again, which every handler allows.
+ * 2. Any other change gets an `svcop` row first, and its answer is stored there, even a denial. A repeat gets that
+ *    answer, and changes nothing. If the first attempt was interrupted or met a limit, the
+ *    repeat runs it again, which every handler allows.
  */
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
@@ -107,8 +108,8 @@ async function changeOnce(
   }
   const { value: bound } = await bindOperation(context, operation);
   if (bound.answer !== undefined) return HostAnswer.parse(bound.answer);
-  // A refusal from here on is not stored, because the handler may have done part of its work, which a repeat completes.
-  const answer = await change(context, caller, request);
+  const answer = await denyingRefusals(() => change(context, caller, request), REASONS).catch(answerOfDenial);
+  if (answer.state === "denied" && answer.reason === "resource-exhausted") return answer;
   return HostAnswer.parse((await completeOperation(context, operation, { answer })).answer);
 }
 

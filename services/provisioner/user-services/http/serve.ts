@@ -3,9 +3,11 @@
  * passes every check again, and has its effect again.
  */
 import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
+import { samePrincipal } from "../../../../shared/core/contract/principals.ts";
+import { instancePrincipal } from "../../../../shared/identity/rows/endpoints.ts";
 import { isApproved } from "../../../../shared/user-services/contract/commands.ts";
 import type { AuthorityRequest, ForwardedAnswer } from "../../../../shared/user-services/contract/http.ts";
-import type { IntentsRow, Proposal } from "../../../../shared/user-services/rows.ts";
+import type { IntentsRow, Proposal, Witness } from "../../../../shared/user-services/rows.ts";
 import { writeStatus } from "../../endpoints/instance-records.ts";
 import { markStopped, registerApproved } from "../instance.ts";
 import { type ServiceContext, activeUid, isSameInstance, proposalsOf, statusOf } from "../store.ts";
@@ -29,7 +31,7 @@ export async function serve(context: ServiceContext, owner: string, request: Req
   const proposal = (await proposalsOf(context, owner)).find(
     (one) => one.instanceId === witness.instanceId && isSameInstance(request, one),
   );
-  if (proposal === undefined || witness.owner !== owner)
+  if (proposal === undefined || !namesInstance(witness, owner, proposal))
     throw new Denial("permission-denied", `you have no such instance of ${request.endpoint}`, "register it first");
   await assertInForce(context, proposal);
   const operation = authorityOperation(owner, request);
@@ -43,6 +45,13 @@ export async function serve(context: ServiceContext, owner: string, request: Req
     [ErrorCode.Expired]: "stale-witness",
   });
   return { state: "renewed", witness };
+}
+
+function namesInstance(witness: Witness, owner: string, proposal: Proposal): boolean {
+  const { instanceId } = proposal;
+  const isItsActor =
+    samePrincipal(witness, instancePrincipal(owner, instanceId)) && witness.lifecycleUid === instanceId;
+  return isItsActor && isSameInstance(witness, proposal);
 }
 
 async function assertInForce(context: ServiceContext, proposal: Proposal): Promise<void> {
