@@ -6,7 +6,8 @@ import type { VerifiedContracts } from "../../shared/endpoints/client/resolve.ts
 import type { Incarnation } from "../../shared/endpoints/contract/wire/grammar.ts";
 import type { RunIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
-import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import type { CreatedRun } from "./store/programs.ts";
+import type { JournalAppender } from "./store/journal-appender.ts";
 import type { HasOtherRuns } from "./store/run-actors.ts";
 import type { RunTable } from "./store/run-table.ts";
 import type { Store } from "./store/store.ts";
@@ -35,8 +36,8 @@ export type HostSettings = {
   readonly slotWaitSeconds: number;
   /** The setting `COTAL_STRICT`. */
   readonly isStrict?: boolean;
-  /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
-  readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
+  /** Wraps the appender of a run's journal. Tests use it to fail or delay an append. */
+  readonly wrapJournal?: (appender: JournalAppender, runId: string) => JournalAppender;
 };
 
 export type HostContext = {
@@ -51,8 +52,10 @@ export type HostContext = {
   readonly now: () => number;
   readonly store: Store;
   /** Appends to any journal. A run reaches it through `runs/run-access.ts`. */
-  readonly journals: Writer;
+  readonly journals: JournalAppender;
   readonly table: RunTable;
+  /** The runs whose row this host is creating with its own claim. The driver that starts on seeing that row removes the entry. */
+  readonly created: Map<string, CreatedRun>;
   readonly stalls: Stalls;
   /** Reports when the condition that a run waits for holds. */
   readonly watcher: Watcher;

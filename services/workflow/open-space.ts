@@ -4,7 +4,6 @@ import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
-import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { createCheckpoints } from "../../shared/checkpoints/client/checkpoints.ts";
 import { createVerifiedContracts } from "../../shared/endpoints/client/resolve.ts";
@@ -26,6 +25,7 @@ import type { HostContext, HostSettings } from "./context.ts";
 import { endRevokedRuns } from "./runs/revocations.ts";
 import { startScheduler } from "./driver/scheduler.ts";
 import { createStalls } from "./driver/stalls.ts";
+import { createJournalAppender } from "./store/journal-appender.ts";
 import { createCompiler } from "./store/programs.ts";
 import { withFailedCleanUps } from "./store/run-index.ts";
 import { createRunTable } from "./store/run-table.ts";
@@ -113,8 +113,9 @@ async function createHost(
     stopping: stopping.signal,
     now,
     store,
-    journals: createWriter(journals),
+    journals: createJournalAppender(journals.nc, spaceNames(scope.space).wfj),
     table,
+    created: new Map(),
     stalls: createStalls(),
     withinQuota: createRunQuota(store, table),
     hasOtherRuns: followRunActors(store, table),

@@ -210,13 +210,13 @@ export function storeCleanerRows(scope: HolderScope): Row[] {
 
 /** Grants for the changes that a space's migrations make, beyond what the provisioner may always do. */
 export function storeUpgraderRows(scope: HolderScope): Row[] {
-  const { bucket, dlv, epf } = spaceNames(scope.space);
+  const { bucket, dlv, epf, wfj } = spaceNames(scope.space);
   return [
     inbox(store, scope),
     ...[recordFilter("servicepolicy"), recordFilter("request")].map((filter) =>
       pub(store, kvKey(bucket.records, filter), "convert rows"),
     ),
-    ...[dlv, epf, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
+    ...[dlv, epf, wfj, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
       (stream) => [
         pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
         pub(store, jsApi.streamUpdate(stream), "upgrade stream configuration"),

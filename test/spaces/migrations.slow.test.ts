@@ -47,7 +47,9 @@ const CASES = [
         await api(store, `STREAM.CREATE.${stream}`, { ...config, allow_msg_ttl: false });
       }
       await api(store, `STREAM.UPDATE.${names.dlv}`, { ...(await configOf(names.dlv)), allow_direct: false });
+      await api(store, `STREAM.UPDATE.${names.wfj}`, { ...(await configOf(names.wfj)), allow_atomic: false });
       return async () => [
+        (await configOf(names.wfj)).allow_atomic,
         (await configOf(names.dlv)).allow_direct,
         ...(await Promise.all(buckets.map(async (stream) => (await configOf(stream)).allow_msg_ttl))),
       ];

@@ -1,5 +1,6 @@
 /** A new run's rows are created without being read first. Each write must still notice a row that exists. */
 import { afterAll, expect, test } from "vitest";
+import { createJournalAppender } from "../../services/workflow/store/journal-appender.ts";
 import { takeOverJournal } from "../../services/workflow/store/journal-writer.ts";
 import { openStore } from "../../services/workflow/store/store.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
@@ -19,7 +20,7 @@ const takeOver = (runId, fencingToken) =>
     journalHigh: -1,
     needsMark: () => false,
     storeMark: async () => undefined,
-    connect: async () => writer,
+    connect: async () => createJournalAppender(nc, "WFJ_main"),
     now: Date.now,
   });
 

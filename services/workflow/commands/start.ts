@@ -89,8 +89,9 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
       // An agent that uses one key for two people must not give one of them the other's run.
       ...(isForOther ? [requester.id] : []),
     ];
-    runId = await bindKey(host, startId, { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) });
-    const existing = await host.table.read(runId);
+    const start = { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) };
+    runId = await bindKey(host, startId, start);
+    const existing = runId === start.runId ? undefined : await host.table.read(runId);
     if (existing !== undefined) {
       return { ...summariseChain(host.table, existing, await latestRun(host.table, runId)), created: false };
     }

@@ -21,7 +21,7 @@ import { stopStep } from "../effects/dispatcher.ts";
 import { ignoreRejection, runErrorOf } from "../runs/failures.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import type { JournalWriter } from "../store/journal-writer.ts";
-import { pinsOf, readProgram } from "../store/programs.ts";
+import { pinsOf } from "../store/programs.ts";
 import { reportToSchedule } from "../store/schedules.ts";
 import { recordStepSpan } from "../tracing.ts";
 import { RunRevoked } from "../runs/admission.ts";
@@ -54,12 +54,12 @@ export async function runCleanUps(
   }
 }
 
-async function hasCleanUps({ host, row, spec, journal }: LoadedRun): Promise<boolean> {
+async function hasCleanUps({ host, row, spec, program, journal }: LoadedRun): Promise<boolean> {
   const { entries } = (await journal()).stored;
   if (entries.length === 0) return false;
   if (awaitsCleanUp(row, entries)) return true;
   // The last driver may have stopped between a step and the registration of its clean-up.
-  const { source, input } = await readProgram(host.store, row);
+  const { source, input } = await program();
   const state = { runId: row.runId, pins: pinsOf(spec, row), input, requester: requesterOfRun(row), journal: entries };
   const { reached } = await dryWalk(host.compile(source, row.name, spec.pins.languageVersion), state, false);
   const recorded = new Set(cleanUpsOf(entries).map(keyOf));

@@ -10,6 +10,7 @@ import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import type { JournalEntry } from "../../../shared/workflows/language/index.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { FIRST_CLAIM } from "../../../shared/workflows/rows/records.ts";
 import { type RunEnd, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { endIfStopped } from "../effects/children.ts";
@@ -28,20 +29,14 @@ import { APPLICATION } from "../application.ts";
  * While `othersAreQueued` reports other runs waiting, this one is released once its time slice has ended.
  */
 export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued: () => boolean): Promise<void> {
-  const claimed = await host.table.update(seen.runId, (row) => {
-    if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
-    // `heldUntil` keeps a run unloaded while a migration is checked. Until that time, the run is claimed only to
-    // release it from its previous host.
-    const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
-    if (isHeld && row.host === undefined) return undefined;
-    const heldUntil = isHeld ? row.heldUntil : undefined;
-    return { host: host.id, fencingToken: row.fencingToken + 1, wake: undefined, heldUntil };
-  });
+  const created = seen.host === host.id && seen.fencingToken === FIRST_CLAIM ? host.created.get(seen.runId) : undefined;
+  host.created.delete(seen.runId);
+  const claimed = created === undefined ? await claim(host, seen) : seen;
   if (claimed === undefined) return;
   if (seen.host !== undefined && seen.host !== host.id) host.telemetry.tookOver(seen.runId);
-  const fields = await advance(host, claimed, othersAreQueued).catch((error: unknown) =>
-    afterFault(host, claimed, error),
-  );
+  const fields = await loadRun(host, claimed, created)
+    .then((run) => advance(run, othersAreQueued))
+    .catch((error: unknown) => afterFault(host, claimed, error));
   await host.table.update(claimed.runId, (row) => {
     if (row.fencingToken !== claimed.fencingToken) return undefined;
     // A run that ended meanwhile needs its cleanup now, whatever it was about to wait for.
@@ -50,9 +45,21 @@ export async function driveRun(host: HostContext, seen: RunRow, othersAreQueued:
   });
 }
 
+function claim(host: HostContext, seen: RunRow): Promise<RunRow | undefined> {
+  return host.table.update(seen.runId, (row) => {
+    if (row.fencingToken !== seen.fencingToken || row.cleanedUp === true || row.paused !== undefined) return undefined;
+    // `heldUntil` keeps a run unloaded while a migration is checked. Until that time, the run is claimed only to
+    // release it from its previous host.
+    const isHeld = row.heldUntil !== undefined && row.heldUntil > host.now();
+    if (isHeld && row.host === undefined) return undefined;
+    const heldUntil = isHeld ? row.heldUntil : undefined;
+    return { host: host.id, fencingToken: row.fencingToken + 1, wake: undefined, heldUntil };
+  });
+}
+
 /** Returns the fields with which to release the run. */
-async function advance(host: HostContext, row: RunRow, othersAreQueued: () => boolean): Promise<Partial<RunRow>> {
-  const run = await loadRun(host, row);
+async function advance(run: LoadedRun, othersAreQueued: () => boolean): Promise<Partial<RunRow>> {
+  const { host, row } = run;
   try {
     if (row.end !== undefined) return (await runCleanUps(run, othersAreQueued)) ?? (await cleanUp(run, row, row.end));
     const held = (await endIfStopped(host, row)) ? {} : await holdNextRun(host, row);

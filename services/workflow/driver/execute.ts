@@ -20,7 +20,7 @@ import type { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { trackWork } from "./timed-work.ts";
 import { createDispatcher } from "../effects/dispatcher.ts";
 import { runErrorOf } from "../runs/failures.ts";
-import { pinsOf, readProgram } from "../store/programs.ts";
+import { pinsOf } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
 import type { LoadedRun } from "../runs/loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
@@ -55,7 +55,7 @@ const GIVE_WAY: Stop = { kind: "released", fields: {} };
 /** For a run that has already been cancelled, only the clean-ups are performed. */
 export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean): Promise<Stop> {
   const { host, row } = run;
-  const [journal, { source, input }] = await Promise.all([run.journal(), readProgram(host.store, row)]);
+  const [journal, { source, input }] = await Promise.all([run.journal(), run.program()]);
   const dispatcher = createDispatcher({ ...run, entries: journal.stored.entries });
   const countTime = await trackWork(run, journal.stored.entries);
   const log = createRunLog(host, row.runId);

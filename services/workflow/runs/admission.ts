@@ -30,8 +30,12 @@ export class RunRevoked extends CotalError {
   }
 }
 
-/** Safe to repeat. `restoredBy` names who resumes the run after a restore. */
-export async function admitRun(host: HostContext, request: RunAdmitArgs, restoredBy?: string): Promise<void> {
+/** Safe to repeat, but returns only an admission that this call has stored. `restoredBy` names who resumes the run after a restore. */
+export async function admitRun(
+  host: HostContext,
+  request: RunAdmitArgs,
+  restoredBy?: string,
+): Promise<Admission | undefined> {
   const { owner, actor, uid, starter, ceiling, revision } = await host.identities.admit(request);
   const admission: Admission = {
     version: 1,
@@ -48,7 +52,8 @@ export async function admitRun(host: HostContext, request: RunAdmitArgs, restore
         : { kind: "operator", by: restoredBy, reason: "restored from a backup" },
     admittedAt: host.now(),
   };
-  await host.store.admission.tryCreate(admissionKey("admission", request.runId), admission);
+  const stored = await host.store.admission.tryCreate(admissionKey("admission", request.runId), admission);
+  return stored === undefined ? undefined : admission;
 }
 
 /** A restore moves a run's admission to the key `restored`. That one applies until the run is admitted again. */

@@ -12,10 +12,11 @@ import { type JournalEntry, type Pins, resolvePins } from "../../../shared/workf
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeToken } from "../../../shared/core/contract/principals.ts";
 import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/runs.ts";
-import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { FIRST_CLAIM, type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { type PostsRow, type ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
+import type { CreatedRun, StoredProgram } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { lastPost } from "../store/store.ts";
 import { APPLICATION } from "../application.ts";
@@ -55,18 +56,37 @@ export async function createRun(host: HostContext, row: RunRow, contents: Conten
   const spec: RunSpec = { v: 1, run: runId, pins, createdAt, forkedFrom };
   row.revision = revision;
   Object.assign(row, APPLICATION?.describeRun(program.input));
-  [row.postsAfter] = await Promise.all([
+  const [postsAfter, admission] = await Promise.all([
     row.postsAfter ?? (forkedFrom === undefined ? lastPost(host.store) : undefined),
     admitRun(host, { runId, starter, ...(ceiling && { ceiling }) }),
   ]);
-  await Promise.all([
+  row.postsAfter = postsAfter;
+  const [programRevision, specRevision] = await Promise.all([
     workflow.tryCreate(workflowKey.program(runId, row.programHash), program),
     records.tryCreate(runRecordKey("run", runId, "spec"), spec),
     posts && workflow.tryCreate(workflowKey.posts(runId), posts),
   ]);
-  if (entries !== undefined) row.fencingToken = await retryOnConflict(3, () => copyJournal(host, row, entries));
-  await host.table.create(row);
+  // If an earlier attempt has stored any of these, its values count, and the driver must read them.
+  const isAllOwn = admission !== undefined && programRevision !== undefined && specRevision !== undefined;
+  if (entries === undefined && isAllOwn && row.host === host.id) {
+    // The driver gets a copy, exactly as later drivers will read it.
+    const copy = JSON.parse(JSON.stringify(program)) as StoredProgram;
+    await createClaimed(host, row, { program: copy, spec: { value: spec, revision: specRevision }, admission });
+  } else {
+    if (entries !== undefined) row.fencingToken = await retryOnConflict(3, () => copyJournal(host, row, entries));
+    await host.table.create(row);
+  }
   host.telemetry.started(runId);
+}
+
+/** If this host has no free slot, `created` is dropped, and the run is later claimed and read like any other. */
+async function createClaimed(host: HostContext, row: RunRow, created: CreatedRun): Promise<void> {
+  host.created.set(row.runId, created);
+  try {
+    await host.table.create({ ...row, fencingToken: FIRST_CLAIM });
+  } finally {
+    host.created.delete(row.runId);
+  }
 }
 
 /** Creates a child or a continuation, with the starter, requester, ceiling, language and budget of the run `from`. */

@@ -20,6 +20,7 @@ import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import { ADDED_CLUSTERS } from "../../../shared/application/contract.ts";
 import type { HostContext } from "../context.ts";
 import { type JournalWriter, takeOverJournal } from "../store/journal-writer.ts";
+import { type CreatedRun, type StoredProgram, readProgram } from "../store/programs.ts";
 import { readAdmission } from "./admission.ts";
 import { createRunAccess } from "./run-access.ts";
 
@@ -38,6 +39,7 @@ export type LoadedRun = {
   readonly row: RunRow;
   readonly spec: RunSpec;
   readonly admission: Admission;
+  readonly program: () => Promise<StoredProgram>;
   /** Takes over the journal on the first call. */
   readonly journal: () => Promise<JournalWriter>;
   readonly client: () => Promise<RunClient>;
@@ -54,14 +56,14 @@ const random = pooledRandom();
 /** More than the calls that fit in a journal. */
 const ATTEMPTS_PER_CLAIM = 2 ** 26;
 
-export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun> {
+export async function loadRun(host: HostContext, row: RunRow, created?: CreatedRun): Promise<LoadedRun> {
   const { store, now, incarnation } = host;
   const { runId, fencingToken } = row;
   const statusKey = runRecordKey("run", runId, "status");
   const [spec, status, admission] = await Promise.all([
-    store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
-    store.records.read(statusKey, RunStatus),
-    readAdmission(store, row),
+    created?.spec ?? store.records.require(runRecordKey("run", runId, "spec"), RunSpec),
+    created === undefined ? store.records.read(statusKey, RunStatus) : undefined,
+    created?.admission ?? readAdmission(store, row),
   ]);
   const driver = { holder: incarnation.instanceId, epoch: incarnation.epoch, fencingToken };
   const access = createRunAccess(host, runId);
@@ -103,9 +105,9 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     if (!(await queueStatus(latestState))) throw notExecuted(ErrorCode.Expired, "another host drives this run");
   };
   const openJournal = async (): Promise<JournalWriter> => {
-    const connectWriter = async () => {
-      const writer = await access.openJournal();
-      return host.settings.wrapJournal?.(writer, runId) ?? writer;
+    const connect = async () => {
+      const appender = await access.openJournal();
+      return host.settings.wrapJournal?.(appender, runId) ?? appender;
     };
     const opened = await takeOverJournal(store, {
       runId,
@@ -113,7 +115,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       journalHigh: progress.high,
       needsMark: (entry) => host.settings.isStrict === true || startsStepInsideOnce(entry),
       storeMark,
-      connect: connectWriter,
+      connect,
       now,
     });
     progress = opened.stored;
@@ -140,6 +142,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     row,
     spec: spec.value,
     admission,
+    program: async () => created?.program ?? readProgram(store, row),
     journal: () => (journal ??= openJournal()),
     client: () => (client ??= openClient()),
     renewClient: (stale, endpoint) => {

@@ -7,16 +7,16 @@
  * 2. Calls and posts use a connection with the run's own credential.
  */
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
-import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { markDelegated } from "../../../shared/core/broker/permission-violations.ts";
 import { type CotalError, ErrorCode, isUnreachable, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { RunLogin } from "../../../shared/daemon/managed-identities.ts";
 import type { HostContext } from "../context.ts";
+import type { JournalAppender } from "../store/journal-appender.ts";
 import { RunRevoked, logInAsRun } from "./admission.ts";
 
 export type RunAccess = {
-  readonly openJournal: () => Promise<Writer>;
+  readonly openJournal: () => Promise<JournalAppender>;
   /** With `mayReuseLogin`, the first connection uses the login of `openJournal`, and so has the permissions of that time. */
   readonly connect: (mayReuseLogin: boolean) => Promise<Connection>;
   /** Also covers connections that are still opening. */
@@ -56,12 +56,7 @@ export function createRunAccess(host: HostContext, runId: string): RunAccess {
       assertAllowed();
       const revoke = async (): Promise<void> => void (refusal ??= () => new RunRevoked());
       (await logInForJournal()).renewWhileOpen({ closed: closed.promise, close: revoke });
-      const { journals } = host;
-      return {
-        ...journals,
-        create: (...args) => (refusal ? Promise.reject(refusal()) : journals.create(...args)),
-        cas: (...args) => (refusal ? Promise.reject(refusal()) : journals.cas(...args)),
-      };
+      return (append) => (refusal ? Promise.reject(refusal()) : host.journals(append));
     },
     connect: (mayReuseLogin) => {
       const opening = open(mayReuseLogin ? unusedLogin : undefined);

@@ -1,9 +1,10 @@
 /** Reads and compiles the programs of runs. */
 import { LRUCache } from "lru-cache";
+import type { Row } from "../../../shared/core/broker/storage/bucket.ts";
 import { compile } from "../../../shared/application/language.ts";
 import type { Pins, Program, RunState } from "../../../shared/workflows/language/index.ts";
 import { type Json, digestOf } from "../../../shared/core/contract/canonical.ts";
-import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
+import { type Admission, RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { ProgramRow, type RunRow, workflowKey, requesterOfRun } from "../../../shared/workflows/rows/runs.ts";
 import { readJournal } from "./journal-reader.ts";
 import type { Store } from "./store.ts";
@@ -11,6 +12,13 @@ import type { Store } from "./store.ts";
 const CACHED_SOURCE_CHARACTERS = 1024 * 1024;
 
 export type StoredProgram = { readonly source: string; readonly input: Json };
+
+/** What a host has just stored for a new run, so that its first driver need not read it. */
+export type CreatedRun = {
+  readonly program: StoredProgram;
+  readonly spec: Row<RunSpec>;
+  readonly admission: Admission;
+};
 
 export function createCompiler(): (source: string, name: string, language: string) => Program {
   const cache = new LRUCache<string, Program>({ max: 256, maxSize: CACHED_SOURCE_CHARACTERS });

@@ -20,7 +20,7 @@ type Field = keyof StreamSettings;
 
 /** The settings that earlier versions left off, by stream. */
 function upgradedSettings(space: string): ReadonlyMap<string, readonly Field[]> {
-  const { bucket, dlv, epf } = spaceNames(space);
+  const { bucket, dlv, epf, wfj } = spaceNames(space);
   return new Map<string, readonly Field[]>([
     // Members read their copies of posts in pages, which needs direct gets.
     [dlv, ["allow_direct"]],
@@ -30,6 +30,8 @@ function upgradedSettings(space: string): ReadonlyMap<string, readonly Field[]> 
     [bucketStream(bucket.admission), ["allow_msg_ttl"]],
     [bucketStream(bucket.workflow), ["allow_msg_ttl"]],
     [epf, ["allow_msg_ttl", "max_msgs_per_subject"]],
+    // A workflow host stores many runs' records in one batch.
+    [wfj, ["allow_atomic"]],
   ]);
 }
 

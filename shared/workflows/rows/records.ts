@@ -53,6 +53,9 @@ export type RunSpec = z.infer<typeof RunSpec>;
 const Driver = z.strictObject({ holder: z.string(), epoch: count, fencingToken: count });
 export type Driver = z.infer<typeof Driver>;
 
+/** The fencing token of a run's first driver. */
+export const FIRST_CLAIM = 1;
+
 export const RunStatus = Driver.extend({
   v: z.literal(1),
   /** KV revision of the run's `RunSpec` record. */

@@ -65,7 +65,7 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
       deny_purge: true,
     },
   ],
-  ["WFJ_team", ["cotal.team.wfj.*"], { discard: "new", deny_delete: true }],
+  ["WFJ_team", ["cotal.team.wfj.*"], { discard: "new", allow_atomic: true, deny_delete: true }],
   ["SRV_team", ["cotal.team.srv.>"], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }],
   ["CONV_team", ["cotal.team.conv.>"], { discard: "new" }],
   [
@@ -192,6 +192,7 @@ describe("PH.02 stream configuration", () => {
       "DLV_team",
       "EPF_team",
       "EPT_team",
+      "WFJ_team",
       "SRV_team",
       "OBJ_cotal_files_team",
       ...["records", "auth", "admission", "workflow"].map((b) => `KV_cotal_${b}_team`),

@@ -8,6 +8,7 @@ export function storeUpgrader(who: Who): Expected[] {
     ledger,
     `DLV_${s}`,
     `EPF_${s}`,
+    `WFJ_${s}`,
     ...["records", "admission", "workflow"].map((name) => `KV_cotal_${name}_${s}`),
   ];
   const others = allStreams(s).filter((stream) => !upgraded.includes(stream));

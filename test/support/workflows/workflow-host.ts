@@ -2,7 +2,7 @@
 import type { HostSettings } from "../../../services/workflow/context.ts";
 import { openSpace } from "../../../services/workflow/open-space.ts";
 import { workflowTelemetry } from "../../../services/workflow/telemetry.ts";
-import type { Writer } from "../../../shared/core/broker/storage/write.ts";
+import type { JournalAppender } from "../../../services/workflow/store/journal-appender.ts";
 import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 import { openScope } from "../../../shared/daemon/scope.ts";
 import { scopeOptions } from "../spaces/scope.ts";
@@ -30,26 +30,26 @@ export async function openTestHost(
   return { ...(await openScope(options, (scope) => openSpace(scope, settings, telemetry))), metrics };
 }
 
-/** Passes each append of a step, as opposed to an activation, through `intercept`. */
+/** Passes each record of a step, as opposed to an activation, through `intercept`, one at a time. */
 export function interceptSteps(
-  writer: Writer,
+  appender: JournalAppender,
   intercept: (append: () => Promise<number>, record: string) => Promise<number>,
-): Writer {
-  return {
-    ...writer,
-    cas: (...args) => {
-      const record = Buffer.from(args[2]).toString();
-      return record.includes('"kind":"activation"')
-        ? writer.cas(...args)
-        : intercept(() => writer.cas(...args), record);
-    },
+): JournalAppender {
+  return async ({ records: [first], ...position }) => {
+    const append = async () => (await appender({ ...position, records: [first] })).lastSeq;
+    const record = Buffer.from(first).toString();
+    return { count: 1, lastSeq: await (record.includes('"kind":"activation"') ? append() : intercept(append, record)) };
   };
 }
 
 /** Lets a driver store one step record. It crashes just after that append, or just before the next. */
-export function crashAtEachAppend(writer: Writer, when: string, crash: () => Promise<never>): Writer {
+export function crashAtEachAppend(
+  appender: JournalAppender,
+  when: string,
+  crash: () => Promise<never>,
+): JournalAppender {
   let appends = 0;
-  return interceptSteps(writer, async (append) => {
+  return interceptSteps(appender, async (append) => {
     if ((appends += 1) > 1) return crash();
     const seq = await append();
     return when === "after" ? crash() : seq;

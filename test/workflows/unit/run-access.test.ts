@@ -12,7 +12,7 @@ function setUp() {
     store: { admission: { read: async () => undefined } },
     incarnation: { instanceId: "host" },
     identities: { login },
-    journals: { create: async () => 1, cas: async () => 2 },
+    journals: async () => "appended",
     connect,
   };
   return { access: createRunAccess(host, "run"), login, connect, renewed };
@@ -29,10 +29,10 @@ test.each([
   ["the run is unloaded", "unavailable", ({ access }) => access.close()],
 ])("appends and connections end when %s", async (_, code, end) => {
   const parts = setUp();
-  const writer = await parts.access.openJournal();
-  expect([await writer.create(), await writer.cas()]).toEqual([1, 2]);
+  const append = await parts.access.openJournal();
+  expect(await append()).toBe("appended");
   await end(parts);
-  for (const use of [writer.create, writer.cas, () => parts.access.connect(true)]) {
+  for (const use of [append, () => parts.access.connect(true)]) {
     await expect(use()).rejects.toMatchObject({ code });
   }
 });
@@ -49,7 +49,7 @@ test("only the first connection can reuse the journal's login", async () => {
 test("a run whose permissions do not fit in a credential still gets its journal", async () => {
   const { access, login } = setUp();
   login.mockRejectedValueOnce(notExecuted(ErrorCode.ResourceExhausted, "too large"));
-  expect(await (await access.openJournal()).cas()).toBe(2);
+  expect(await (await access.openJournal())()).toBe("appended");
   expect(login).toHaveBeenLastCalledWith({ runId: "run", takeoverId: "host" });
 });
 

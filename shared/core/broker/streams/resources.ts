@@ -172,8 +172,8 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
       deny_delete: true,
       deny_purge: true,
     }),
-    // One append-only journal per workflow run. It must never have gaps.
-    stream(names.wfj, [patterns.wfjAll], { discard: "new", deny_delete: true }),
+    // One append-only journal per workflow run. It must never have gaps. A host stores many runs' records in one atomic batch.
+    stream(names.wfj, [patterns.wfjAll], { discard: "new", allow_atomic: true, deny_delete: true }),
     // Inputs and records of Serving services, append-only. Some commits are atomic batches.
     stream(names.srv, [patterns.srvAll], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }),
     // The conversations of model agents. Only the delivery service writes them, and it limits their size and age.
