@@ -72,7 +72,8 @@ async function startApplication(cli: Cli, server: string, label: string) {
 /** The JSON that a user's script reads, without the fields that a restart changes. */
 async function listings(cli: Cli) {
   return {
-    agents: omit(await cli.json("ps"), "pid", "runnerPid", "state", "detail", "turns"),
+    // The agent of a run that has waited for a minute is on standby, and so is not serving its role.
+    agents: omit(await cli.json("ps"), "pid", "runnerPid", "state", "serving", "detail", "turns"),
     personas: await cli.json("persona", "list"),
     schedules: omit(await cli.json("run", "schedule", "list"), "nextAt"),
     services: omit(await cli.json("serving", "list"), "url", "backlogMs"),
