@@ -14,7 +14,7 @@ import { joinSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { readSettings } from "../../shared/daemon/space-settings.ts";
-import { createAnycast } from "./anycast/anycast.ts";
+import { type Anycast, createAnycast } from "./anycast/anycast.ts";
 import { deliveryHandlers } from "./commands.ts";
 import { openConnectionChecker } from "./connections/open-checker.ts";
 import { watchHeartbeats } from "./connections/watch-heartbeats.ts";
@@ -114,7 +114,7 @@ export async function openSpace(
     telemetry.onSystemExpiry(Math.min(keys.evictor.expires(), observer?.expires() ?? Infinity));
   });
 
-  const anycast = createAnycast({
+  const anycast: Anycast = createAnycast({
     space,
     me: me.principal,
     front: front.nc,
@@ -122,6 +122,7 @@ export async function openSpace(
     concurrency: scope.concurrency,
     perHolder: scope.perCaller,
     onEvent: telemetry.onAnycast,
+    findBegun: () => requests.findBegun(),
   });
   scope.onStop(anycast.stop);
   const requests = trackRequests(scope, {

@@ -49,6 +49,8 @@ export const RequestRow = z.looseObject({
   hasFollowUp: z.boolean().optional(),
   /** The `conversation` of its thread, from when the route is chosen. */
   conversation: z.string().optional(),
+  /** Set if it was stored with its route, as the first request of its conversation. */
+  opensConversation: z.boolean().optional(),
   /** Present whenever the answer must be a value. */
   schema: AnswerSchema.optional(),
   /** If set, the answer is checked against this, and the fields of `schema` are ignored. */
@@ -150,6 +152,8 @@ export const ThreadRow = z.looseObject({
   sender: Sender,
   /** The message id of its first request, or the name of an inherited thread. */
   conversation: z.string(),
+  /** The message id of the request for which this row was created, unless that continues another. */
+  openedBy: z.string().optional(),
   /** The ids of its open requests, oldest first. Only the first is sent. */
   queue: z.array(z.string()),
   /** The agent that has the conversation. */

@@ -10,7 +10,7 @@ import { type RailEvent, serveTakes } from "./rail.ts";
 import { type Requests, createRequests } from "./takes.ts";
 import { brokerAnycastStore } from "./store.ts";
 import { type AnycastSweepResult, startAnycastSweep, sweepAnycast } from "./sweep.ts";
-import { type Untaken, createUntakenWatch } from "./untaken.ts";
+import { type BegunRequest, type Untaken, createUntakenWatch, withBegun } from "./untaken.ts";
 
 export type AnycastEvent =
   | RailEvent
@@ -31,6 +31,7 @@ export type AnycastOptions = {
   readonly concurrency: number;
   readonly perHolder: number;
   readonly onEvent: (event: AnycastEvent) => void;
+  readonly findBegun?: () => Promise<readonly BegunRequest[]>;
   /** For tests: a writer that simulates crashes. */
   readonly writer?: Writer;
   readonly sweepEveryMs?: number;
@@ -68,7 +69,15 @@ export function createAnycast(options: AnycastOptions): Anycast {
   const sweep = async (): Promise<void> => {
     try {
       const swept = await sweepAnycast({ store, requests, notices, now: Date.now });
-      onEvent({ kind: "swept", swept, untaken: untaken.observe(await store.unackedByRole(), swept.taken) });
+      const unacked = await store.unackedByRole();
+      const isUnexplained = (role: string): boolean => (unacked.get(role) ?? 0) > (swept.taken.get(role) ?? 0);
+      const begun = [...unacked.keys()].some(isUnexplained) ? ((await options.findBegun?.()) ?? []) : [];
+      const taken = await withBegun(
+        store,
+        swept.taken,
+        begun.filter(({ role }) => isUnexplained(role)),
+      );
+      onEvent({ kind: "swept", swept, untaken: untaken.observe(unacked, taken) });
     } catch (cause) {
       onEvent({ kind: "sweep-failed", cause });
     }

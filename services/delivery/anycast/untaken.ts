@@ -5,6 +5,26 @@
  * The two counts are not read atomically, and a request may legitimately stay untaken for up to the ack wait. So a
  * difference is reported only if two consecutive sweeps, ten minutes apart, both see it.
  */
+import { anycastKey } from "../../../shared/messaging/contract/anycast.ts";
+import type { AnycastStore } from "./store.ts";
+
+/** A holder has begun the request whose message has this sequence in the role's queue. */
+export type BegunRequest = { readonly role: string; readonly seq: number };
+
+/** Adds the queued requests whose holders have begun them in place of a take to `taken`, which counts by role. */
+export async function withBegun(
+  store: AnycastStore,
+  taken: ReadonlyMap<string, number>,
+  begun: readonly BegunRequest[],
+): Promise<Map<string, number>> {
+  const [counts, created] = [new Map(taken), await store.created()];
+  for (const { role, seq } of begun) {
+    if ((await store.request(seq)) === undefined || (await store.row(anycastKey(created, seq))) !== undefined) continue;
+    counts.set(role, (counts.get(role) ?? 0) + 1);
+  }
+  return counts;
+}
+
 export type Untaken = { readonly role: string; readonly count: number };
 
 export type UntakenWatch = {

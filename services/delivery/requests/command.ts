@@ -18,7 +18,7 @@ import { readReply } from "./replies.ts";
 import { reportOf, resultOf, unknownRequest } from "./report.ts";
 import { endRequest, settle } from "./settle.ts";
 import { phaseOf, waitingOf } from "./state.ts";
-import { readChildren } from "./tree.ts";
+import { readTree } from "./relatives.ts";
 import { keepsWaiting } from "./waiting.ts";
 import { HELD } from "./waiting-reason.ts";
 
@@ -53,7 +53,8 @@ async function reportWithReply(context: RequestContext, request: RequestRow): Pr
     const isHeld = phaseOf(request) === "held";
     return { ...reportOf(request), reporter: dotForm(context.me), ...(isHeld && { reason: HELD }) };
   }
-  const tree = await readTree(context, request);
+  // The descendants are settled, because a reply that nobody has read yet reports usage too.
+  const tree = await readTree(context, request, (child) => settle(context, child));
   if (request.end.replySeq === undefined) return resultOf(request, tree);
   const reply = await readReply(context, request, request.end.replySeq);
   if (reply !== undefined) return resultOf(request, tree, reply.message);
@@ -62,12 +63,4 @@ async function reportWithReply(context: RequestContext, request: RequestRow): Pr
     `${request.id} ended as ${request.end.state}, but its reply is no longer stored`,
     "ask the operator to raise the history limit of direct messages",
   );
-}
-
-/** Returns the request and its descendants. These are settled, because a reply that nobody has read yet reports usage too. */
-async function readTree(context: RequestContext, request: RequestRow): Promise<RequestRow[]> {
-  const rows = [request];
-  for (const child of await readChildren(context, request))
-    rows.push(...(await readTree(context, await settle(context, child))));
-  return rows;
 }

@@ -1,14 +1,21 @@
 /** What the request tracker of one space depends on, and its access to request rows. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { LRUCache } from "lru-cache";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
-import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
+import type { KeyedBatches } from "../../../shared/core/async/keyed-batches.ts";
+import type { RecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/requests.ts";
-import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
+import {
+  type A2aTaskRow,
+  RequestRow,
+  type ThreadRow,
+  replacedIdFor,
+  requestKey,
+  requestTtlSeconds,
+} from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { TaskListings } from "./a2a-listing/listings.ts";
 import type { ConversationStore, ConversationUsage } from "./conversations/store.ts";
@@ -17,6 +24,8 @@ import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
+import type { RowMemory } from "./row-memory.ts";
+import type { RequestEvent, Transition } from "./transition.ts";
 import type { Totals } from "./totals/types.ts";
 
 export type Lifecycle = { readonly uid: string; readonly role: string | undefined };
@@ -48,6 +57,8 @@ export type RequestTelemetry = HealthTelemetry & {
   readonly onError: (error: unknown) => void;
 };
 
+export type RequestChange = { readonly request: RequestRow; readonly event: RequestEvent };
+
 export type RequestContext = {
   readonly space: string;
   readonly me: Principal;
@@ -67,9 +78,13 @@ export type RequestContext = {
   readonly recentSequences: () => Promise<RequestRow["after"]>;
   /** See `lifecycles.ts`. */
   readonly readLifecycles: (pattern: string) => Promise<readonly Lifecycle[]>;
-  readonly rows: RowMemory;
-  /** Orders this process's changes of each row. */
-  readonly changeInOrder: KeyedQueue;
+  /** Of requests, it has only the open ones. */
+  readonly rows: RowMemory<RequestRow>;
+  readonly threadRows: RowMemory<ThreadRow>;
+  readonly taskRows: RowMemory<A2aTaskRow>;
+  /** This process's changes, by the key of their row. See `apply.ts`. */
+  readonly changes: KeyedBatches<RequestChange, Transition & { readonly isChanged: boolean }>;
+  readonly publications: RecentReads<Publication | undefined>;
   readonly open: OpenRequests;
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
@@ -97,7 +112,7 @@ export async function readRequest(
 }
 
 function remember({ rows, open }: RequestContext, key: string, row: Row<RequestRow> | undefined): void {
-  rows.set(key, row);
+  rows.set(key, row?.value.end === undefined ? row : undefined);
   if (row !== undefined) open.record(key, row);
 }
 
@@ -128,34 +143,4 @@ export function recallRequest({ rows }: RequestContext, ref: RequestRef): Reques
   const [sender, id] = [parseDotForm(ref.sender), requestIdOf(ref.messageId)];
   const row = sender === undefined || id === undefined ? undefined : rows.get(requestKey(sender, id))?.value;
   return row?.messageId === ref.messageId ? row : undefined;
-}
-
-type RowMemory = {
-  readonly get: (key: string) => Row<RequestRow> | undefined;
-  readonly set: (key: string, row: Row<RequestRow> | undefined) => void;
-};
-
-type Entry = { readonly row: Row<RequestRow>; readonly connection: number };
-
-const MAX_CHARACTERS = 8 * 2 ** 20;
-
-/**
- * Remembers the open requests' rows that this process has last read or written, so that a change needs no read.
- *
- * Invariant: another process may have changed a remembered row. It is therefore only the basis of a compare-and-set, and
- * never the answer to a caller.
- */
-export function createRowMemory(connectionChanges: () => number): RowMemory {
-  const sizeCalculation = ({ row }: Entry): number => JSON.stringify(row.value).length;
-  const entries = new LRUCache<string, Entry>({ maxSize: MAX_CHARACTERS, sizeCalculation });
-  return {
-    get: (key) => {
-      const entry = entries.get(key);
-      return entry?.connection === connectionChanges() ? entry.row : undefined;
-    },
-    set: (key, row) => {
-      if (row === undefined || row.value.end !== undefined) entries.delete(key);
-      else entries.set(key, { row, connection: connectionChanges() });
-    },
-  };
 }

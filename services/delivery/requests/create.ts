@@ -24,18 +24,25 @@ import {
   requestIdFor,
 } from "../../../shared/requests/contract/requests.ts";
 import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
-import { type RequestRow } from "../../../shared/requests/rows.ts";
+import { type RequestRow, threadKey } from "../../../shared/requests/rows.ts";
 import { linkRequestFiles } from "../file-store/threads.ts";
 import type { Changed } from "./apply.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest, readRequestByRef, writeRequest } from "./context.ts";
+import {
+  MAX_WRITE_ATTEMPTS,
+  type RequestContext,
+  readRequest,
+  readRequestByRef,
+  recallRequest,
+  writeRequest,
+} from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
 import { keepReplaced } from "./replaced.ts";
 import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
 import { assertUsable } from "./schema-checks.ts";
 import { sendRouted } from "./send.ts";
-import { settle } from "./settle.ts";
-import { advance, assertThreadHasRoom } from "./threads.ts";
+import { followAncestors, settle } from "./settle.ts";
+import { advance, checkThread, firstConversationOf, openThread } from "./threads.ts";
 import { addChild } from "./tree.ts";
 import { withSpan } from "./tracing.ts";
 import type { MadeFor } from "../../../shared/endpoints/contract/wire/made-for.ts";
@@ -57,10 +64,16 @@ export async function createRequest(
   if (args.jsonSchema !== undefined) await assertUsable(caller.principal, args.jsonSchema);
   const policy = { retryIf: (error: unknown) => isCode(error, ErrorCode.Conflict), attempts: MAX_WRITE_ATTEMPTS };
   const stored = await retry(policy, (conflicts) => store(context, args, caller, conflicts === 0));
-  const isRouted = stored.isChanged && stored.row.route !== undefined;
-  return (isRouted ? sendRouted(context, stored) : advance(context, stored.row)).catch((cause: unknown) => {
+  return sendStored(context, stored).catch((cause: unknown) => {
     throw unfinishedSend(stored.row, cause);
   });
+}
+
+async function sendStored(context: RequestContext, stored: Changed): Promise<RequestRow> {
+  const { row, isChanged } = stored;
+  const isRouted =
+    isChanged && row.route !== undefined && (row.thread === undefined || (await openThread(context, row)));
+  return isRouted ? sendRouted(context, stored) : advance(context, row);
 }
 
 /** The sweep sends a stored request, so the caller must not be told that nothing was executed. */
@@ -92,35 +105,60 @@ async function store(
   caller: Caller,
   isFirstAttempt: boolean,
 ): Promise<Changed> {
-  const { to, parent, madeFor, thread } = args;
-  const [draft, limits] = await Promise.all([newRequest(context, args, caller), context.fairness.limitsOf(to)]);
-  // If nothing else precedes the write, its conflict is the cheapest way to find a repeat.
-  const isWrittenAtOnce = parent === undefined && limits === undefined;
-  const existing = isFirstAttempt && isWrittenAtOnce ? undefined : await readRequest(context, draft.sender, draft.id);
+  const [draft, limits] = await Promise.all([newRequest(context, args, caller), context.fairness.limitsOf(args.to)]);
+  // The write's conflict is the cheapest way to find a repeat.
+  const existing = isFirstAttempt ? undefined : await readRequest(context, draft.sender, draft.id);
   if (existing?.value.sender.uid === draft.sender.uid) return repeatOf(existing.value, draft);
-
   try {
     if (limits !== undefined) assertCallerIsKnown(draft.sender, draft.caller);
-    if (thread !== undefined) await assertThreadHasRoom(context, draft);
-    let request = draft;
-    if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
-    else if (madeFor !== undefined) request = { ...draft, requester: await requesterFor(context, madeFor, caller) };
-    const hasRecipient = "role" in to || draft.recipientUid !== undefined;
-    if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...request, route: to };
-    if (existing !== undefined) request = { ...request, replaces: await keepReplaced(context, existing.value) };
-    request = withSpan(request);
+    const { request: placed, isFirstInConversation } = await place(context, args, draft, caller);
+    const replaces = existing && (await keepReplaced(context, existing.value));
+    const request = withSpan({ ...placed, replaces });
     await linkRequestFiles(context, request, args.parts);
-    const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
-    await (limits === undefined ? write() : context.fairness.admit(request, limits, write));
-    return { row: request, isChanged: true };
+    const canBeRouted = isFirstInConversation && ("role" in args.to || draft.recipientUid !== undefined);
+    const write = async (isDue: boolean): Promise<Changed> => {
+      const row = canBeRouted && isDue ? routedAsFirst(request, limits !== undefined) : request;
+      await writeRequest(context, row, existing?.revision);
+      return { row, isChanged: true };
+    };
+    return await (limits === undefined ? write(true) : context.fairness.admit(request, limits, write));
   } catch (thrown) {
-    if (!isCode(thrown, ErrorCode.FailedPrecondition)) throw thrown;
-    // A call with the same key may have been accepted meanwhile, and even be the cause of this refusal.
+    if (!isCode(thrown, ErrorCode.FailedPrecondition) && !isCode(thrown, ErrorCode.NotFound)) throw thrown;
+    // A call with the same key may have been accepted before, and even be the cause of this refusal.
     const accepted = (await readRequest(context, draft.sender, draft.id))?.value;
     if (accepted?.sender.uid !== draft.sender.uid) throw thrown;
     return repeatOf(accepted, draft);
   }
 }
+
+/** Finds the request's place in its tree and its thread. `isFirstInConversation` can be wrong, which `threads.ts` corrects. */
+async function place(
+  context: RequestContext,
+  { parent: parentRef, madeFor, thread }: NewRequest,
+  draft: RequestRow,
+  caller: Caller,
+): Promise<{ request: RequestRow; isFirstInConversation: boolean }> {
+  const isFirstInConversation = thread === undefined || (await checkThread(context, draft));
+  if (parentRef === undefined) {
+    const request =
+      madeFor === undefined ? draft : { ...draft, requester: await requesterFor(context, madeFor, caller) };
+    return { request, isFirstInConversation };
+  }
+  const parent = await readParent(context, parentRef, draft);
+  const request = await addChild(context, parent, draft);
+  if (thread !== undefined) return { request, isFirstInConversation };
+  // Only another child of the same conversation can have used the thread that this one inherits.
+  const isUnused = parent.opensConversation === true && context.threadRows.get(threadKey(request)) === undefined;
+  return { request, isFirstInConversation: isUnused };
+}
+
+const routedAsFirst = (request: RequestRow, hasLimits: boolean): RequestRow => ({
+  ...request,
+  route: request.to,
+  opensConversation: true,
+  ...(request.thread !== undefined && { conversation: firstConversationOf(request) }),
+  ...(hasLimits && { releasedAt: Date.now() }),
+});
 
 function repeatOf(stored: RequestRow, draft: RequestRow): Changed {
   if (stored.digest === draft.digest) return { row: stored, isChanged: false };
@@ -178,7 +216,14 @@ async function requesterFor(context: RequestContext, madeFor: MadeFor, { princip
   return requester;
 }
 
-async function readParent(context: RequestContext, ref: RequestRef): Promise<RequestRow> {
+async function readParent(context: RequestContext, ref: RequestRef, child: RequestRow): Promise<RequestRow> {
+  // An agent that works on the parent has not answered it, so its replies need no search. Listing the child checks the row.
+  const known = recallRequest(context, ref);
+  const now = Date.now();
+  if (known?.agent === dotForm(child.sender) && now < known.expiresAt) {
+    const { request, unneeded } = await followAncestors(context, known, now);
+    if (unneeded === undefined) return request;
+  }
   const parent = await readRequestByRef(context, ref);
   if (parent !== undefined) return settle(context, parent);
   throw notExecuted(

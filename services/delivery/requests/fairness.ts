@@ -59,11 +59,17 @@ export class Fairness {
     return "role" in to ? this.#options.readLimits(to.role) : undefined;
   }
 
-  /** Calls `store`, unless the caller has too many open requests. Those that agents make for it are not counted. */
-  admit(request: RequestRow, { maxOpenRequests }: CallerLimits, store: () => Promise<void>): Promise<void> {
-    return this.#decide(request, async ({ role, open }) => {
+  /**
+   * Calls `store`, unless the caller has too many open requests. Those that agents make for it are not counted. It tells
+   * `store` whether the request may go to the role's queue now.
+   */
+  admit<T>(request: RequestRow, limits: CallerLimits, store: (isDue: boolean) => Promise<T>): Promise<T> {
+    const { maxOpenRequests } = limits;
+    return this.#decide(request, async (share) => {
+      const { role, open } = share;
       const own = [...open.values()].filter((each) => each.isCallersOwn);
-      if (!isCallersOwn(request) || own.length < maxOpenRequests) return store();
+      if (!isCallersOwn(request) || own.length < maxOpenRequests)
+        return store(this.#isDue(share, request, request.to, limits));
       this.#options.onRefused(role);
       const message = `you have ${own.length} open requests to the role ${role}, which allows each caller ${maxOpenRequests}`;
       throw new CotalError(ErrorCode.FailedPrecondition, message, {
@@ -81,13 +87,15 @@ export class Fairness {
     limits: CallerLimits,
     store: (isDue: boolean) => Promise<T>,
   ): Promise<T> {
+    return this.#decide(request, (share) => store(this.#isDue(share, request, route, limits)));
+  }
+
+  #isDue(share: CallerShare, request: RequestRow, route: RequestTarget, limits: CallerLimits): boolean {
     const key = requestKey(request.sender, request.id);
     const isBefore = (other: OpenRequest): boolean =>
       other.key !== key && isSameTarget(other.heldFor, route) && other.createdAt < request.createdAt;
-    return this.#decide(request, (share) => {
-      const isNext = ![...share.open.values()].some(isBefore);
-      return store(isNext && hasHourlyRoom(share, limits) && this.#hasRoom(share, route, request.dueAt));
-    });
+    const isNext = ![...share.open.values()].some(isBefore);
+    return isNext && hasHourlyRoom(share, limits) && this.#hasRoom(share, route, request.dueAt);
   }
 
   /** Call it when a request has been held, has started or has ended. It releases the next ones in the background. */

@@ -2,6 +2,7 @@
  * Lists the space's open requests, without their content. Every process has its own list, which it updates from its own
  * reads and writes, and by reading the rows that have changed since it last looked.
  */
+import type { BegunRequest } from "../anycast/untaken.ts";
 import { LRUCache } from "lru-cache";
 import { batchCalls } from "../../../shared/core/async/batch-calls.ts";
 import type { Bucket, Row } from "../../../shared/core/broker/storage/bucket.ts";
@@ -24,6 +25,7 @@ export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueA
   readonly waitsFor: RequestTarget | undefined;
   /** When a role with limits got it, while no holder has taken it from the role's queue. */
   readonly queuedAt: number | undefined;
+  readonly begun: BegunRequest | undefined;
   readonly share: CallerShare | undefined;
   readonly waiting: Waiting | undefined;
 };
@@ -56,6 +58,11 @@ export const isCallersOwn = ({ sender, ancestors }: RequestRow): boolean =>
   ancestors === undefined || ancestors[0]?.sender === dotForm(sender);
 
 export const shareKeyOf = (request: RequestRow): string => `${callerOf(request)} ${JSON.stringify(request.to)}`;
+
+const begunOf = ({ route, seq, startedAt }: RequestRow): BegunRequest | undefined =>
+  route !== undefined && "role" in route && seq !== undefined && startedAt !== undefined
+    ? { role: route.role, seq }
+    : undefined;
 
 export class OpenRequests {
   /** By key. The sweep moves a request that it has checked to the end. */
@@ -143,6 +150,7 @@ export class OpenRequests {
       isDelivered: phase === "delivered",
       waiting: waitingOf(value),
       waitsFor,
+      begun: begunOf(value),
       queuedAt: isQueued ? releasedAt : undefined,
       heldFor: phase === "held" ? heldFor : undefined,
     });

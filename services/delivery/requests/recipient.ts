@@ -3,6 +3,9 @@
  *
  * Each has a short form for the usual case, in which one agent gets the message once and replies once. The short form
  * counts only if its compare-and-set succeeds on the row that it has judged. Otherwise the general form runs.
+ *
+ * A holder that will start at once can ask for the short form of `begin` in place of the take of §8.1, with `beginIfFirst`.
+ * If that does not count, it has only checked, and takes the request as usual.
  */
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { RequestArgs, RequestReport } from "../../../shared/requests/contract/requests.ts";
@@ -29,15 +32,18 @@ export async function handleAsRecipient(
   const agentUid = context.isOpen ? undefined : caller.uid;
   const { hasPresence: hasAgentPresence, isResumable } = args;
   const me = { agent: dotForm(caller.principal), agentUid, hasAgentPresence, isResumable };
-  const request = (await tryShortForm(context, args, me)) ?? (await checkOrBegin(context, args, me));
+  const short = await tryShortForm(context, args, me);
+  const request = short ?? (await checkOrBegin(context, args, me));
   if (args.op === "check" && args.handBack === true) return handBack(context, request, caller);
   const isLeftToOthers = request.isResumable === true && request.end === undefined && request.agent !== me.agent;
-  return { ...reportOf(request), requester: requesterOf(request), ...(isLeftToOthers && { isLeftToOthers }) };
+  const hasBegunFirst = short !== undefined && args.replySeq === undefined;
+  const begun = hasBegunFirst && { hasBegunFirst, isNewConversation: request.opensConversation };
+  return { ...reportOf(request), requester: requesterOf(request), ...begun, ...(isLeftToOthers && { isLeftToOthers }) };
 }
 
 async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow | undefined> {
-  const { op, isFirstDelivery, replySeq, usage } = args;
-  const isUsual = op === "begin" ? isFirstDelivery === true : replySeq !== undefined;
+  const { op, isFirstDelivery, beginIfFirst, replySeq, usage } = args;
+  const isUsual = op === "begin" ? isFirstDelivery === true : beginIfFirst === true || replySeq !== undefined;
   if (!isUsual || usage !== undefined) return undefined;
   const request = recallRequest(context, args) ?? (await readRequestByRef(context, args));
   if (request === undefined || request.end !== undefined || request.moves !== undefined) return undefined;
@@ -71,7 +77,7 @@ async function endWithOwnReply(
   if (reply?.message.from.id !== me.agent || reply.entry.timeMs > request.expiresAt) return undefined;
   const end = await endOf(request, reply);
   if (end === undefined) return undefined;
-  const ended = await endRequest(context, request, end, reply);
+  const ended = await endRequest(context, request, end, { ...reply, isNamedByAgent: true });
   return ended.thread === undefined && ended.hasFollowUp !== true ? ended : advance(context, ended);
 }
 

@@ -15,7 +15,12 @@ import { holdsRole } from "./lifecycles.ts";
 import { takerOf } from "./position.ts";
 import { mismatchOf } from "./schema-checks.ts";
 
-export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
+export type Reply = {
+  readonly entry: StoredEntry;
+  readonly message: CotalMessage;
+  /** Set if its agent has pointed to it, and so knows that its work is over. */
+  readonly isNamedByAgent?: boolean;
+};
 
 /** An answer is nested this deep in the documents that carry it on, such as a run's journal. */
 const ENCLOSING_DEPTH = 8;

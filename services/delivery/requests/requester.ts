@@ -20,7 +20,7 @@ import { type RequestContext, readRequestByRef } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
 import { takerOf } from "./position.ts";
 import { settle } from "./settle.ts";
-import { readWithReplaced } from "./tree.ts";
+import { readWithReplaced } from "./relatives.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 
 type Claim<Kind = MadeFor["kind"]> = {

@@ -2,7 +2,8 @@
  * Sends a request's message in its sender's name.
  *
  * The route is stored first, then the message, then the fact that it was sent. Whoever finds a route without that fact
- * searches for the message before sending it, because the broker detects a duplicate for only two minutes.
+ * searches for the message before sending it, because the broker detects a duplicate for only two minutes. That fact need
+ * therefore not be stored at once, and usually shares the write of the recipient's `begin`.
  */
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
@@ -17,8 +18,11 @@ import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { isAvailable, isOnline } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
-import type { Route } from "./transition.ts";
+import { type Route, transition } from "./transition.ts";
 import { traceparentFor } from "./tracing.ts";
+
+/** An agent that is free begins sooner than this. */
+const SENT_DELAY_MS = 200;
 
 /** Call it after `settle`. Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -57,14 +61,16 @@ export async function sendRouted(
 
   const position = positionOf(context, request, route);
   const msgId = storedIdOf(request);
-  let seq = isChanged ? undefined : await findMessage(context, position, msgId);
-  if (seq === undefined) {
-    const conversation = thread?.conversation ?? request.conversation;
-    const payload = encodeJson(messageOf(context, request, route, unsent, conversation));
-    const writer = createWriter({ nc: await context.front() });
-    ({ seq } = await writer.append(position.stream, position.filter, payload, { msgId }));
-  }
-  return (await apply(context, request, { kind: "sent", moves, seq })).row;
+  const found = isChanged ? undefined : await findMessage(context, position, msgId);
+  if (found !== undefined) return (await apply(context, request, { kind: "sent", moves, seq: found })).row;
+
+  const conversation = thread?.conversation ?? request.conversation;
+  const payload = encodeJson(messageOf(context, request, route, unsent, conversation));
+  const writer = createWriter({ nc: await context.front() });
+  const { seq } = await writer.append(position.stream, position.filter, payload, { msgId });
+  const sent = { kind: "sent", moves, seq } as const;
+  apply(context, request, sent, SENT_DELAY_MS).catch(context.telemetry.onError);
+  return transition(request, sent, Date.now()).row;
 }
 
 /** A follow-up to a role goes directly to the holder that has the conversation, unless any holder will do and that one is away. */

@@ -10,7 +10,7 @@ import { isInRoleQueue } from "./position.ts";
 import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { isGivenUp } from "./state.ts";
 import { type Agent, inheritedChange } from "./transition.ts";
-import { readAncestors, readChildren } from "./tree.ts";
+import { readAncestors, readChildren } from "./relatives.ts";
 import { isUnserved } from "./unserved.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */

@@ -6,7 +6,10 @@
  *    redeliveries, and it is known which holder of a role has the conversation.
  * 2. A full thread refuses a request before it is stored. A stored one always gets its place, so requests that arrive
  *    together can exceed the limit.
+ * 3. A request for a thread that has no row is stored with its route, which saves a write. That route is used only if the
+ *    request then opens the thread, as the thread's `openedBy` shows. Otherwise it is withdrawn.
  */
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
@@ -28,16 +31,60 @@ import { isAnswered, isDelivered, lastOpenPhaseOf } from "./state.ts";
 
 const { openPerThread } = REQUEST_LIMITS;
 
-/** Call before a new request is stored. */
-export async function assertThreadHasRoom(context: RequestContext, draft: RequestRow): Promise<void> {
+/** Call before a new request is stored. Throws if its thread is full, and returns whether that has no row yet. */
+export async function checkThread(context: RequestContext, draft: RequestRow): Promise<boolean> {
   const thread = (await bucketOf(context, "records").read(threadKey(draft), ThreadRow))?.value;
-  if (thread?.sender.uid !== draft.sender.uid || thread.queue.length < openPerThread) return;
-  if ((await withoutEnded(context, thread)).length < openPerThread) return;
+  // A thread that is named after a request continues that request.
+  if (thread === undefined) return !REQUEST_ID.test(draft.thread ?? "");
+  if (thread.sender.uid !== draft.sender.uid || thread.queue.length < openPerThread) return false;
+  if ((await withoutEnded(context, thread)).length < openPerThread) return false;
   throw new CotalError(ErrorCode.FailedPrecondition, `the thread already has ${openPerThread} open requests`, {
     outcome: Outcome.NotExecuted,
     next: "send it again when one of them has ended",
     details: [{ kind: CALLER_LIMIT }],
   });
+}
+
+/** The conversation that a request starts, if it is the first of its thread. */
+export const firstConversationOf = ({ messageId, thread = "", isThreadInherited }: RequestRow): string =>
+  // An agent that is first asked as a role's holder, and then by name, continues the same conversation.
+  isThreadInherited === true ? thread : messageId;
+
+const openedThreadOf = (request: RequestRow): ThreadRow => ({
+  v: 1,
+  sender: request.sender,
+  conversation: firstConversationOf(request),
+  openedBy: request.messageId,
+  queue: [],
+});
+
+/** For a request that has just been stored with `opensConversation`. Returns false if its thread has a row by now. */
+export async function openThread(context: RequestContext, request: RequestRow): Promise<boolean> {
+  const thread = { ...openedThreadOf(request), queue: [request.id] };
+  return (await unlessConflict(writeThread(context, threadKey(request), thread, undefined))) !== undefined;
+}
+
+/** Throws `conflict` if the row has changed. */
+async function writeThread(
+  context: RequestContext,
+  key: string,
+  value: ThreadRow,
+  ifRevision: number | undefined,
+): Promise<Row<ThreadRow>> {
+  const revision = await bucketOf(context, "records").put(key, value, { ifRevision, ttlSeconds: THREAD_TTL_SECONDS });
+  context.threadRows.set(key, { value, revision });
+  return { value, revision };
+}
+
+/** See invariant 3. `thread` is undefined if the request has found its thread busy. */
+async function withdrawRoute(
+  context: RequestContext,
+  request: RequestRow,
+  thread: ThreadRow | undefined,
+): Promise<RequestRow> {
+  const { opensConversation, messageId, unsent } = request;
+  if (opensConversation !== true || unsent === undefined || thread?.openedBy === messageId) return request;
+  return (await apply(context, request, { kind: "route-withdrawn" })).row;
 }
 
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */
@@ -53,9 +100,10 @@ export async function advance(context: RequestContext, stored: RequestRow): Prom
   const thread = await (request.isThreadInherited === true
     ? joinIfIdle(context, request)
     : joinThread(context, request));
-  if (thread === undefined) return leaveInheritedThread(context, request);
-  await sendNext(context, request, thread);
-  return request;
+  const member = await withdrawRoute(context, request, thread?.value);
+  if (thread === undefined) return leaveInheritedThread(context, member);
+  await sendNext(context, member, thread);
+  return member;
 }
 
 async function joinIfIdle(context: RequestContext, request: RequestRow): Promise<Row<ThreadRow> | undefined> {
@@ -86,9 +134,7 @@ function joinThread(
     const queue =
       thread.queue.length < Math.min(maxOpen, openPerThread) ? thread.queue : await withoutEnded(context, thread);
     if (queue.length >= maxOpen) return undefined;
-    const joined = { ...thread, queue: [...queue, request.id] };
-    const revision = await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
-    return { value: joined, revision };
+    return writeThread(context, key, { ...thread, queue: [...queue, request.id] }, stored?.revision);
   });
 }
 
@@ -105,16 +151,12 @@ async function withoutEnded(context: RequestContext, { sender, queue }: ThreadRo
 }
 
 /** A thread that is named after a request continues that request. */
-async function newThread(
-  context: RequestContext,
-  { sender, to, messageId, thread = "", isThreadInherited }: RequestRow,
-): Promise<ThreadRow> {
-  // An agent that is first asked as a role's holder, and then by name, continues the same conversation.
-  if (isThreadInherited === true) return { v: 1, sender, conversation: thread, queue: [] };
+async function newThread(context: RequestContext, request: RequestRow): Promise<ThreadRow> {
+  const { sender, to, thread = "" } = request;
   const first = REQUEST_ID.test(thread) ? (await readRequest(context, sender, thread))?.value : undefined;
   const isOwn = first?.sender.uid === sender.uid && first.erasedAt === undefined;
   const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
-  if (!continues) return { v: 1, sender, conversation: messageId, queue: [] };
+  if (!continues) return openedThreadOf(request);
   await apply(context, first, { kind: "followed-up" });
   return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
 }
@@ -126,19 +168,25 @@ async function newThread(
 async function sendNext(context: RequestContext, member: RequestRow, known?: Row<ThreadRow>): Promise<void> {
   // The follow-ups of a request without a thread have its id as their thread.
   const [records, key] = [bucketOf(context, "records"), threadKey({ ...member, thread: member.thread ?? member.id })];
-  for (let thread = known ?? (await records.read(key, ThreadRow)); ; thread = await records.read(key, ThreadRow)) {
+  const remembered = context.threadRows.get(key);
+  // An ended member only has to be taken out, and that write fails if the remembered row is out of date.
+  const isLeaving = member.end !== undefined && remembered?.value.queue[0] === member.id;
+  const guessed = isLeaving && remembered.value.sender.uid === member.sender.uid ? remembered : undefined;
+  for (
+    let thread = known ?? guessed ?? (await records.read(key, ThreadRow));
+    ;
+    thread = await records.read(key, ThreadRow)
+  ) {
     const [firstId, ...queue] = thread?.value.queue ?? [];
     if (thread === undefined || firstId === undefined) return;
     const isMember = firstId === member.id && member.sender.uid === thread.value.sender.uid;
     const isCurrent = isMember && (member.end !== undefined || thread === known);
     const settled = isCurrent ? member : await readSettled(context, thread.value, firstId);
-    const first = settled && (await sendRequest(context, settled, thread.value));
+    const next = settled && (await withdrawRoute(context, settled, thread.value));
+    const first = next && (await sendRequest(context, next, thread.value));
     if (first !== undefined && first.end === undefined && !isDelivered(first)) return;
     const shortened = { ...thread.value, ...(first && conversationAfter(first, thread.value)), queue };
-    const written = await records.tryPut(key, shortened, {
-      ifRevision: thread.revision,
-      ttlSeconds: THREAD_TTL_SECONDS,
-    });
+    const written = await unlessConflict(writeThread(context, key, shortened, thread.revision));
     // After a conflict, the next round reads the thread again.
     if (written !== undefined && queue.length === 0) return;
   }

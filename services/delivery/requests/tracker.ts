@@ -1,4 +1,6 @@
 /** Starts the tracking of one space's requests. */
+import { waitSettled } from "../../../shared/core/async/wait.ts";
+import type { BegunRequest } from "../anycast/untaken.ts";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
@@ -11,11 +13,14 @@ import type { OwnStateAnswer, OwnStateArgs } from "../../../shared/requests/cont
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
-import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
+import { createKeyedBatches } from "../../../shared/core/async/keyed-batches.ts";
 import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { createTaskListings } from "./a2a-listing/listings.ts";
 import { handleRequest } from "./command.ts";
-import { type RequestContext, createRowMemory } from "./context.ts";
+import { storeChanges } from "./apply.ts";
+import type { RequestContext } from "./context.ts";
+import { readPublication } from "./health/publications.ts";
+import { createRowMemory } from "./row-memory.ts";
 import { handleConversation } from "./conversations/command.ts";
 import { expireConversations } from "./conversations/expiry.ts";
 import { ConversationStore } from "./conversations/store.ts";
@@ -44,6 +49,8 @@ export type RequestTracker = {
   readonly handleOwnState: (args: OwnStateArgs, caller: Caller) => Promise<OwnStateAnswer>;
   readonly handleRequester: (args: RequesterArgs) => Promise<RequesterAnswer>;
   readonly findWaiting: FindWaiting;
+  /** The open role requests that a holder has begun. */
+  readonly findBegun: () => Promise<BegunRequest[]>;
   readonly operatorHandlers: HandlerTable;
   readonly roleLimits: RoleLimitsStore;
 };
@@ -52,6 +59,9 @@ export type RequestSettings = { readonly thresholds: HealthThresholds; readonly 
 
 type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> &
   RequestSettings & { readonly openFront: () => Promise<NatsConnection> };
+
+const MEBI = 2 ** 20;
+const STOP_MS = 1000;
 
 export function trackRequests(
   scope: SpaceScope,
@@ -81,8 +91,11 @@ export function trackRequests(
     connectionChanges,
     recentSequences: () => sequences.get(String(connectionChanges())),
     readLifecycles: shareReads((pattern) => readLifecycles(bucketOf({ store, space }, "acl"), pattern)),
-    rows: createRowMemory(connectionChanges),
-    changeInOrder: createKeyedQueue(),
+    rows: createRowMemory(connectionChanges, 8 * MEBI),
+    threadRows: createRowMemory(connectionChanges, MEBI),
+    taskRows: createRowMemory(connectionChanges, MEBI),
+    changes: createKeyedBatches((changes) => storeChanges(context, changes)),
+    publications: createRecentReads((name) => readPublication(records, name)),
     taskListings: createTaskListings(records, connectionChanges),
     conversations: new ConversationStore({
       nc: store,
@@ -104,6 +117,7 @@ export function trackRequests(
       onError: telemetry.onError,
     }),
   };
+  scope.onStop(() => waitSettled(context.changes.flush(), STOP_MS));
   keepIndexing(context.lookup, cursorStore, telemetry.onError);
   keepCounting(context.totals, scope, cursorStore.signal, telemetry.onError);
   expireConversations(context, stopSignal(scope));
@@ -122,6 +136,10 @@ export function trackRequests(
     handleRequester: (args) => handleRequester(withOwnLookups(context), args),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
+    findBegun: async () => {
+      await open.catchUp();
+      return [...open.byKey.values()].flatMap(({ begun }) => begun ?? []);
+    },
     roleLimits,
   };
 }

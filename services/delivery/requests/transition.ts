@@ -6,13 +6,12 @@
  * cancellation and the deadline coincide. Only an erasure replaces it.
  */
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { REQUEST_LIMITS, type RequestReport, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { REQUEST_LIMITS, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { ERASED } from "../../../shared/requests/contract/erased.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
 import { type RequestEnd, type RequestRow, requesterOf } from "../../../shared/requests/rows.ts";
 import { erasedName } from "./erased-name.ts";
 import type { Reply } from "./replies.ts";
-import { resultOf } from "./report.ts";
 import { hasStarted, isAnswered, isGivenUp, isSameTarget } from "./state.ts";
 
 type Change = Partial<RequestRow>;
@@ -24,7 +23,8 @@ type OpenEvent =
   | { kind: "held"; route: RequestTarget }
   /** `isReleased` is set if it has got its caller's turn at a role with limits. */
   | { kind: "routed"; chosen: Route; isReleased: boolean }
-  | { kind: "sent"; moves: number | undefined; seq: number }
+  /** It was routed as the first request of its thread, but another has opened that. */
+  | { kind: "route-withdrawn" }
   /** A client has taken or acknowledged its message, without `begin`. */
   | { kind: "received"; moves: number | undefined; taker: string | undefined; isAcknowledged: boolean }
   /** With `isFirst`, it counts only if no agent has had the request. A resumable one is taken only from the agent `from`. */
@@ -42,6 +42,7 @@ type OpenEvent =
 
 /** These also change an ended request. */
 type LateEvent =
+  | { kind: "sent"; moves: number | undefined; seq: number }
   | { kind: "usage-reported"; agent: string; usage: Usage }
   | { kind: "taken"; taker: string }
   | { kind: "retried"; id: string }
@@ -52,12 +53,14 @@ export type RequestEvent = Readonly<OpenEvent | LateEvent>;
 export type Effect =
   /** `release` lets the caller's next held request go. */
   | { kind: "count-start" | "count-end" | "release" }
-  | { kind: "announce"; to: Principal | undefined; startedBy?: string; result?: RequestReport }
+  | { kind: "announce"; to: Principal | undefined; startedBy?: string; reply?: Reply | undefined }
   | { kind: "remove-from-queue"; seq: number | undefined }
   | { kind: "refuse"; limit: "children" | "descendants" };
 
+export type Transition = { readonly row: RequestRow; readonly effects: readonly Effect[] };
+
 /** Returns `row` itself if the event changes nothing. */
-export function transition(row: RequestRow, event: RequestEvent, now: number): { row: RequestRow; effects: Effect[] } {
+export function transition(row: RequestRow, event: RequestEvent, now: number): Transition {
   const change = changeOf(row, event, now);
   if (change === undefined) return { row, effects: effectsWithoutChange(row, event) };
   const next = { ...row, ...change };
@@ -67,6 +70,8 @@ export function transition(row: RequestRow, event: RequestEvent, now: number): {
 function changeOf(row: RequestRow, event: RequestEvent, now: number): Change | undefined {
   const { descendants = 0, erasedAt } = row;
   switch (event.kind) {
+    case "sent":
+      return sentOf(row, event);
     case "usage-reported":
       return withUsage(row, event.agent, event.usage);
     case "taken":
@@ -94,8 +99,9 @@ function openChangeOf(row: RequestRow, event: OpenEvent, now: number): Change | 
     case "routed":
       if (route !== undefined) return undefined;
       return { ...event.chosen, dueAt, heldFor: undefined, ...(event.isReleased && { releasedAt: now }) };
-    case "sent":
-      return moves === event.moves ? { ...markSent(row), seq: event.seq } : undefined;
+    case "route-withdrawn":
+      if (row.opensConversation !== true) return undefined;
+      return { route: undefined, conversation: undefined, releasedAt: undefined, opensConversation: undefined };
     case "received":
       if (moves !== event.moves) return undefined;
       return { ...withReceiver(row, event.taker), ...(event.isAcknowledged && { isAcknowledged: true }) };
@@ -118,8 +124,8 @@ function openChangeOf(row: RequestRow, event: OpenEvent, now: number): Change | 
     case "ended":
       return endedOf(row, event);
     case "child-added":
-      if (hasChild(row, event.child) || children.length >= REQUEST_LIMITS.children) return undefined;
-      return { children: [...children, event.child] };
+      if (hasChild(row, event.child) || reachedLimitOf(row) !== undefined) return undefined;
+      return { children: [...children, event.child], ...(isRoot(row) && { descendants: (row.descendants ?? 0) + 1 }) };
     case "parent-read":
       return inheritedChange(row, event.parent);
     case "searched":
@@ -139,22 +145,44 @@ function effectsOf(before: RequestRow, row: RequestRow, event: RequestEvent): Ef
     const counted = before.startedAt === undefined ? [{ kind: "count-start" } as const] : [];
     return [...counted, { kind: "release" }, { kind: "announce", to: row.sender, startedBy: event.by.agent }];
   }
+  if (event.kind === "sent") return effectsOfSent(row, event.seq);
   if (event.kind !== "ended") return [];
-  const hasResult = row.children === undefined && event.end.replySeq !== undefined;
+  const { reply, end } = event;
+  // A request that has started has already made room for its caller's next one.
+  const released = hasStarted(before) ? [] : [{ kind: "release" } as const];
   return [
     { kind: "count-end" },
-    { kind: "release" },
-    { kind: "announce", to: row.sender, ...(hasResult && { result: resultOf(row, [row], event.reply?.message) }) },
-    { kind: "announce", to: parseDotForm(row.agent ?? "") },
-    ...(event.reply === undefined ? [{ kind: "remove-from-queue", seq: row.seq } as const] : []),
+    ...released,
+    { kind: "announce", to: row.sender, ...(end.replySeq !== undefined && { reply }) },
+    ...(reply?.isNamedByAgent === true ? [] : [{ kind: "announce", to: parseDotForm(row.agent ?? "") } as const]),
+    ...(reply === undefined ? [{ kind: "remove-from-queue", seq: row.seq } as const] : []),
   ];
 }
 
 function effectsWithoutChange(row: RequestRow, event: RequestEvent): Effect[] {
-  if (event.kind === "sent" && row.end?.state === "cancelled") return [{ kind: "remove-from-queue", seq: event.seq }];
+  if (event.kind === "sent") return effectsOfSent(row, event.seq);
   if (event.kind === "descendant-added") return [{ kind: "refuse", limit: "descendants" }];
   const isRefusedChild = event.kind === "child-added" && row.end === undefined && !hasChild(row, event.child);
-  return isRefusedChild ? [{ kind: "refuse", limit: "children" }] : [];
+  const limit = isRefusedChild ? reachedLimitOf(row) : undefined;
+  return limit === undefined ? [] : [{ kind: "refuse", limit }];
+}
+
+const effectsOfSent = ({ end }: RequestRow, seq: number): Effect[] =>
+  end?.state === "cancelled" ? [{ kind: "remove-from-queue", seq }] : [];
+
+const isRoot = ({ ancestors }: RequestRow): boolean => ancestors === undefined;
+
+/** The limit that keeps the request from having another child. */
+function reachedLimitOf(row: RequestRow): "children" | "descendants" | undefined {
+  if ((row.children?.length ?? 0) >= REQUEST_LIMITS.children) return "children";
+  return isRoot(row) && (row.descendants ?? 0) >= REQUEST_LIMITS.descendants ? "descendants" : undefined;
+}
+
+/** Of an ended request, an erasure still needs the sequence, to find out who has taken it without `begin`. */
+function sentOf(row: RequestRow, { moves, seq }: Extract<LateEvent, { kind: "sent" }>): Change | undefined {
+  if (row.moves !== moves || row.seq === seq) return undefined;
+  if (row.end === undefined) return { ...markSent(row), seq };
+  return row.erasedAt === undefined && row.agent === undefined ? { seq } : undefined;
 }
 
 function endedOf(row: RequestRow, { end, by, usage }: Extract<OpenEvent, { kind: "ended" }>): Change {

@@ -4,17 +4,15 @@
  * Invariant: a child is listed in its open parent, by compare-and-set, before the child's own row exists. So the limits
  * hold for concurrent sends, and whoever ends the parent knows all its children.
  */
-import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import { type RequestRow, inheritedThread, requesterOf } from "../../../shared/requests/rows.ts";
-import { apply, refuseChild } from "./apply.ts";
-import { type RequestContext, readRequest, readRequestByRef } from "./context.ts";
+import { apply } from "./apply.ts";
+import { refuseChild } from "./effects.ts";
+import { type RequestContext, readRequestByRef } from "./context.ts";
 import { hasChild } from "./transition.ts";
 import { traceparentFor } from "./tracing.ts";
-
-const CONCURRENT_READS = 16;
 
 /** Lists the new request in `parent`, and returns it with what it inherits. Throws at a limit, or if `parent` has ended. */
 export async function addChild(context: RequestContext, parent: RequestRow, child: RequestRow): Promise<RequestRow> {
@@ -24,7 +22,8 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
   if (parent.end === undefined && !hasChild(parent, entry)) {
     if ((parent.children?.length ?? 0) >= REQUEST_LIMITS.children) refuseChild(context, "children");
     const [rootRef] = parent.ancestors ?? [];
-    const root = rootRef === undefined ? parent : await readRequestByRef(context, rootRef);
+    // A root counts its own children as it lists them.
+    const root = rootRef && (await readRequestByRef(context, rootRef));
     // A send that is repeated after a crash can count twice, which only makes the limit stricter.
     if (root !== undefined) await apply(context, root, { kind: "descendant-added" });
   }
@@ -38,30 +37,8 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     ancestors,
     caller: parent.caller,
     requester: requesterOf(parent),
-    ...(parent.expiresAt < child.expiresAt && { expiresAt: parent.expiresAt, ownExpiresAt: child.expiresAt }),
+    ...(row.expiresAt < child.expiresAt && { expiresAt: row.expiresAt, ownExpiresAt: child.expiresAt }),
     ...(child.traceparent === undefined && { traceparent: traceparentFor(parent), tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
   };
 }
-
-export async function readChildren(context: RequestContext, parent: RequestRow): Promise<RequestRow[]> {
-  const rows = await mapConcurrent(parent.children ?? [], CONCURRENT_READS, ({ sender, id }) =>
-    readWithReplaced(context, parseDotForm(sender), id),
-  );
-  // The idempotency key of a send that did not finish can have been used for another request since.
-  return rows.flat().filter(({ ancestors }) => ancestors?.at(-1)?.messageId === parent.messageId);
-}
-
-/** Returns the request, and those that earlier actors of its sender's name have sent with the same idempotency key. */
-export async function readWithReplaced(
-  context: RequestContext,
-  sender: Principal | undefined,
-  id: string | undefined,
-): Promise<RequestRow[]> {
-  const row = sender === undefined || id === undefined ? undefined : (await readRequest(context, sender, id))?.value;
-  return row === undefined ? [] : [row, ...(await readWithReplaced(context, sender, row.replaces))];
-}
-
-/** From the tree's root to the parent. A row that has expired is undefined. */
-export const readAncestors = (context: RequestContext, { ancestors = [] }: RequestRow) =>
-  Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));

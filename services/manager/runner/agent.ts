@@ -1,4 +1,6 @@
 /** Assembles an ACP, A2A, terminal or model agent: its session, driver, tools, queue and scheduler. */
+import { publishPresence } from "./presence.ts";
+import { setStartsAtOnce } from "../../../shared/sdk/session/role-controls.ts";
 import type { ModelApi } from "../../../shared/agents/programs/model-api.ts";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
@@ -196,6 +198,12 @@ async function openSession(runner: RunnerContext, store: Store): Promise<Session
 
 function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   const { session, queue, store, transcript } = context;
+  // A reserved agent can refuse a request because of its thread.
+  setStartsAtOnce(session, ({ from }) =>
+    !context.isReserved && context.accepts(from.id) && scheduler.startsAtOnce
+      ? { isResumable: isModelAgent(context) }
+      : undefined,
+  );
   const stopReading = readInbox(
     session,
     async (item) => {
@@ -218,23 +226,6 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
     if (how === "retire") await declineUnreadMessages(session, store);
     await session.drain();
   });
-}
-
-/**
- * A condition says why the agent is waiting, such as `rate_limit`. Every peer can read presence, so it has the
- * condition's code but not the model provider's error message.
- */
-function publishPresence({ session, status, stopping, launch }: TurnContext, scheduler: Scheduler): void {
-  status.watch(({ state, permissions }) => {
-    const awaited = permissions.length > 0 ? "approval" : "input";
-    const code = state === "waiting" ? awaited : scheduler.condition;
-    session.setPresence({
-      environment: launch.environment ?? null,
-      status: state === "idle" || state === "working" ? state : "waiting",
-      condition: code === undefined ? null : { code },
-      ...(state === "idle" ? { activity: null } : {}),
-    });
-  }, stopping);
 }
 
 function turnControls(context: TurnContext, scheduler: Scheduler): Controls {

@@ -9,12 +9,16 @@ export type StatusBoard = {
   readonly set: (change: Partial<RunnerStatus>) => void;
   /** Like `set`, but also writes the file. */
   readonly save: (change: Partial<RunnerStatus>) => void;
+  /** Like `save`, for counters. In a shared process, the file is written at most once a second. */
+  readonly saveSoon: (change: Partial<RunnerStatus>) => void;
   /** Sets or clears the warning about one `subject`. The status shows all warnings together. */
   readonly warn: (subject: string, text: string | undefined) => void;
   readonly count: (event: RunnerEvent) => void;
   /** Calls `listener` now and after each change. */
   readonly watch: (listener: (status: RunnerStatus) => void, signal: AbortSignal) => void;
 };
+
+const SAVE_DELAY_MS = 1000;
 
 /** Nothing is written once `ended` has aborted. */
 export function openStatus(dir: string, ended?: AbortSignal): StatusBoard {
@@ -37,15 +41,24 @@ export function openStatus(dir: string, ended?: AbortSignal): StatusBoard {
     status = isWaiting ? { ...given, state: "waiting" } : given;
     scheduled ??= setImmediate(announce);
   };
+  let saveTimer: NodeJS.Timeout | undefined;
+  const save: StatusBoard["save"] = (change) => {
+    set(change);
+    clearTimeout(saveTimer);
+    saveTimer = undefined;
+    if (ended?.aborted === true) return;
+    // Nothing waits for the file, and a flush would hold up every agent of a shared process.
+    const replace = status.shared === undefined ? replaceFile : replaceFileLazily;
+    replace(join(dir, AgentFile.Status), JSON.stringify(status));
+  };
   return {
     get: () => status,
     set,
-    save: (change) => {
+    save,
+    saveSoon: (change) => {
+      if (status.shared === undefined) return save(change);
       set(change);
-      if (ended?.aborted === true) return;
-      // Nothing waits for the file, and a flush would hold up every agent of a shared process.
-      const replace = status.shared === undefined ? replaceFile : replaceFileLazily;
-      replace(join(dir, AgentFile.Status), JSON.stringify(status));
+      saveTimer ??= setTimeout(save, SAVE_DELAY_MS, {}).unref();
     },
     warn: (subject, text) => {
       const texts = [...warnings.set(subject, text).values()].filter((warning) => warning !== undefined);

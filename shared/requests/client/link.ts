@@ -22,6 +22,7 @@ export type RequestLink = {
   readonly isPresent: () => boolean;
   /** Repeats the command while the delivery service is unavailable. By default it gives up after a restart's time. */
   readonly command: (args: RequestArgs, patience?: Patience) => Promise<RequestReport>;
+  readonly commandOnce: (args: RequestArgs) => Promise<RequestReport>;
   readonly send: (to: string, update: RequestUpdate) => void;
   /** Returns the function that stops listening. */
   readonly listen: (id: string, listener: UpdateListener) => () => void;
@@ -91,6 +92,7 @@ export function createRequestLink({ nc, space, me, call, isUp, isPresent, closin
     isPresent,
     command: (args, patience = { signal: closing, limitMs: RESTART_MS }) =>
       repeatCommand(() => limit(callRequestCommand, call, args), patience),
+    commandOnce: (args) => limit(callRequestCommand, call, args),
     send: (to, update) => {
       const recipient = parseDotForm(to);
       if (recipient === undefined || !isUp() || !isUsable()) return;

@@ -3,6 +3,7 @@
  *
  * Invariant: a request is acknowledged only after its reply is stored, or after it has ended without one.
  */
+import type { FirstBegins } from "./first-begins.ts";
 import { retry } from "../../core/async/retry.ts";
 import { badRequest, isUnreachable } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
@@ -28,6 +29,7 @@ type Server = {
   readonly closing: AbortSignal;
   readonly acceptFrom: readonly string[];
   readonly begin: (item: InboxItem) => Promise<OwnWork>;
+  readonly firstBegins: FirstBegins;
   /** Returns a promise once the session is being drained. It resolves when no further role request can arrive. */
   readonly leavingRole: () => Promise<void> | undefined;
 };
@@ -57,7 +59,16 @@ export function serveRequests(server: Server, handler: ActiveRequestHandler, opt
     await reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
   };
   const handling = server.onItem(receive, { concurrency, durable: otherwise !== undefined });
-  return handling;
+  let isReading = true;
+  // The inbox claims a request only when a handler is free for it.
+  server.firstBegins.setReader(({ from }) =>
+    isReading && accepts(from.id) && server.leavingRole() === undefined ? {} : undefined,
+  );
+  const stop = (): Promise<void> => {
+    isReading = false;
+    return handling.stop();
+  };
+  return { ...handling, stop };
 }
 
 function expectsAnswer(item: InboxItem): boolean {
@@ -72,7 +83,7 @@ async function answer(
   handler: ActiveRequestHandler,
   countWaiting: CountWaiting,
 ): Promise<void> {
-  const { end, ...work } = await server.begin(item);
+  const { end, isNewConversation: _isNew, ...work } = await server.begin(item);
   const terms = termsOf(item);
   const inherited = { ...traceOf(terms), madeFor: work.madeFor };
   const request: ActiveRequest = {

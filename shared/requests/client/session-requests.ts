@@ -1,4 +1,5 @@
 /** Assembles the parts of a session that send and answer requests. */
+import { type FirstBegins, createFirstBegins } from "./first-begins.ts";
 import { setMaxListeners } from "node:events";
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Principal, RandomBytes } from "../../core/contract/principals.ts";
@@ -29,6 +30,7 @@ type Dependencies = {
 
 export type SessionRequests = {
   readonly api: Pick<Session, "request" | "requests" | "onRequest">;
+  readonly firstBegins: FirstBegins;
   readonly reconnected: () => void;
   readonly close: () => void;
 };
@@ -41,16 +43,20 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
   setMaxListeners(0, closing);
   const link = createRequestLink({ ...dependencies, closing });
   const sender = createRequestSender({ session, link, random, follow: createFollower(link, call) });
-  const begin = (message: ReceivedMessage): Promise<OwnWork> => beginWork(link, message);
+  const firstBegins = createFirstBegins(link);
+  const begin = (message: ReceivedMessage): Promise<OwnWork> =>
+    beginWork(link, message, firstBegins.takeReport(message.id));
   return {
     api: {
       request: sender.send,
       requests: { get: sender.get, begin },
       onRequest: (handler, options) => {
         if (unsetRole !== undefined) warnOfUnsetRole(me.actor, unsetRole);
-        return serveRequests({ session: session(), onItem, closing, acceptFrom, leavingRole, begin }, handler, options);
+        const server = { session: session(), onItem, closing, acceptFrom, leavingRole, begin, firstBegins };
+        return serveRequests(server, handler, options);
       },
     },
+    firstBegins,
     reconnected: () => link.recheck(),
     close: () => closed.abort(),
   };

@@ -5,7 +5,14 @@ import { isCode } from "../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../messaging/contract/parts.ts";
-import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
+import {
+  REQUEST_PART,
+  RequestPart,
+  type RequestReport,
+  type RequestState,
+  isOpenState,
+  requestIdOf,
+} from "../contract/requests.ts";
 import type { Requester } from "../contract/requester.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
@@ -47,7 +54,11 @@ export type ReceivedMessage = {
 };
 
 /** `end` also takes the stream sequence of the reply, from a caller that knows that it has sent no other. */
-export type OwnWork = Omit<RequestWork, "end"> & { readonly end: (onlyReplySeq?: number) => void };
+export type OwnWork = Omit<RequestWork, "end"> & {
+  readonly end: (onlyReplySeq?: number) => void;
+  /** Set if the space has certainly stored nothing for the request's conversation. */
+  readonly isNewConversation?: boolean;
+};
 
 export const LEFT_TO_OTHERS = "another holder continues the request";
 
@@ -72,8 +83,10 @@ export function termsOf({
  * Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker.
  * A child that is past its parent's deadline may have been handed over, so it waits for the service instead.
  * So does a request that is made for someone else, because only the service can be believed about its requester.
+ *
+ * `begun` is the reply to a call that has just begun the request. See `first-begins.ts`.
  */
-export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
+export async function beginWork(link: RequestLink, message: ReceivedMessage, begun?: RequestReport): Promise<OwnWork> {
   const { id: messageId, from, parts = [], deliveries, isResumable } = message;
   const terms = termsOf({ id: messageId, parts });
   const { expiresAt = terms?.expiresAt ?? Infinity, ownExpiresAt = terms?.ownExpiresAt ?? expiresAt } = message;
@@ -95,6 +108,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
 
   let op: "begin" | "check" = "begin";
   let activeAt = performance.now();
+  let isNewConversation = false;
   const endAs = (state: RequestState): void =>
     unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
   const readState = async (hints?: { isFirstDelivery: true }): Promise<RequestState | "untracked" | "unknown"> => {
@@ -105,7 +119,9 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
         ? { hasPresence: link.isPresent(), ...(isResumable === true && { isResumable }) }
         : { idleMs: Math.round(performance.now() - activeAt) };
     try {
-      const report = await link.command({ op, sender: from.id, messageId, ...own, ...hints }, patience);
+      const args = { op, sender: from.id, messageId, ...own, ...hints };
+      const report = (op === "begin" ? begun : undefined) ?? (await link.command(args, patience));
+      isNewConversation ||= report.isNewConversation === true;
       const { state, isLeftToOthers } = report;
       requester = report.requester ?? requester;
       op = "check";
@@ -146,6 +162,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   return {
     requester,
     madeFor,
+    isNewConversation,
     signal: unneeded.signal,
     write: (text) => {
       activeAt = performance.now();

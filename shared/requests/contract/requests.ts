@@ -130,6 +130,8 @@ export const RequestArgs = z.union([
     handBack: unlisted(z.boolean()),
     /** With `begin`: the broker has delivered the message to nobody before, so it cannot have a reply yet. */
     isFirstDelivery: unlisted(z.boolean()),
+    /** With `check`, after such a delivery: begins the request if nobody has had it. The holder then needs no take. */
+    beginIfFirst: unlisted(z.boolean()),
     /** With `check`, after such a delivery: the sequence of the recipient's only reply. It saves the search for that. */
     replySeq: unlisted(z.int().min(1)),
     /** With `begin`: the recipient publishes its presence. */
@@ -163,6 +165,10 @@ export const RequestReport = z.object({
   isHandedBack: unlisted(z.boolean()),
   /** For a recipient: the request is resumable, and another holder has it or will get it. */
   isLeftToOthers: unlisted(z.boolean()),
+  /** For a recipient: this call has begun the request, and nobody has had it before. */
+  hasBegunFirst: unlisted(z.boolean()),
+  /** With `hasBegunFirst`: nothing is stored for its conversation yet. */
+  isNewConversation: unlisted(z.boolean()),
   /** For a recipient. */
   requester: unlisted(Requester),
   /** For the sender of an open request: the delivery service's address. Only updates from there may be believed. */

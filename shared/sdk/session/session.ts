@@ -224,6 +224,7 @@ function buildSession(deps: SessionDeps): {
     call,
     daemons,
     launch: options.launch,
+    tryBegin: (item): Promise<boolean> | undefined => requests.firstBegins.tryBegin(item),
     now: clock,
   });
   const liveness = (service: ProbedService): Promise<LivenessGrade> =>
@@ -419,7 +420,7 @@ function buildSession(deps: SessionDeps): {
     channels.up();
     for (const watch of watches) watch.up();
   };
-  rememberRoleControls(session, consumers);
+  rememberRoleControls(session, { ...consumers, setStartsAtOnce: requests.firstBegins.setReader });
   if (options.runnerSocket !== undefined) {
     const isBusy = (): boolean => readers.isHandling() || consumers.held() > 0;
     linkToRunner(options.runnerSocket, { consumers, isBusy, closed });

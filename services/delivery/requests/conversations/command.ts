@@ -16,7 +16,8 @@ import {
   type RoundRef,
 } from "../../../../shared/requests/contract/conversations.ts";
 import { type RoundPlace, roundSubject } from "../../../../shared/requests/conversation-rows.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequestByRef } from "../context.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequestByRef, recallRequest } from "../context.ts";
 import { placeOf, roundsOf } from "./places.ts";
 import { readPage } from "./read.ts";
 import { EMPTY_ROUND, type RoundEnd } from "./store.ts";
@@ -38,13 +39,20 @@ export async function handleConversation(
   throw notExecuted(ErrorCode.Unavailable, "the round is being written by another call", "try again");
 }
 
-/** Throws `not-found` unless the caller may use the round. */
-async function findPlace(context: RequestContext, ref: RoundRef, caller: Caller): Promise<RoundPlace> {
+/** Throws `not-found` unless the caller may use the round. With `isCheckedLater`, a remembered row will do. */
+async function findPlace(
+  context: RequestContext,
+  ref: RoundRef,
+  caller: Caller,
+  isCheckedLater = false,
+): Promise<RoundPlace> {
   const agent = dotForm(caller.principal);
   if (!("request" in ref)) return { conversation: { agent, name: ref.name }, sender: ref.sender, id: ref.id };
-  const request = await readRequestByRef(context, ref.request);
-  const isHolder = request?.agent === agent && (context.isOpen || request.agentUid === caller.uid);
-  if (!isHolder || request.startedAt === undefined) throw notHeld();
+  const isHeld = (row: RequestRow | undefined): row is RequestRow =>
+    row?.agent === agent && (context.isOpen || row.agentUid === caller.uid) && row.startedAt !== undefined;
+  const remembered = isCheckedLater ? recallRequest(context, ref.request) : undefined;
+  const request = isHeld(remembered) ? remembered : await readRequestByRef(context, ref.request);
+  if (!isHeld(request)) throw notHeld();
   if (request.erasedAt === undefined)
     return placeOf(request, ref.name === undefined ? undefined : { agent, name: ref.name });
   // This call, or an earlier attempt whose process has died, can have written while the erasure ran.
@@ -68,7 +76,10 @@ async function tryAppend(
 ): Promise<boolean> {
   const { conversations, space } = context;
   const { ref, position, index, steps } = args;
-  const [place, usage] = await Promise.all([findPlace(context, ref, caller), conversations.recentUsage()]);
+  const [place, usage] = await Promise.all([
+    findPlace(context, ref, caller, mayGuess && index === 0),
+    conversations.recentUsage(),
+  ]);
   const subject = roundSubject(space, place);
   const hasRoom = ({ seq }: RoundEnd): boolean =>
     usage.bytes < usage.maxBytes * (seq === 0 ? 1 : ROOM_FOR_STARTED_ROUNDS);

@@ -27,7 +27,7 @@ import { eraseReadMarks } from "../own-state/read-marks.ts";
 import { endRequest } from "../settle.ts";
 import { agentsOf, hasStarted, phaseOf } from "../state.ts";
 import { advance } from "../threads.ts";
-import { readChildren } from "../tree.ts";
+import { readChildren } from "../relatives.ts";
 import { copiesByAgent } from "./agents.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";

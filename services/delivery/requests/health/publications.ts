@@ -2,7 +2,7 @@
 import { isPersonActor } from "../../../../shared/identity/contract/person-actor.ts";
 import { type Publication, PublicationName } from "../../../../shared/a2a/contract/publications.ts";
 import { PublicationRow, publicationKey } from "../../../../shared/a2a/rows.ts";
-import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import type { Bucket } from "../../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
@@ -26,6 +26,12 @@ export async function confirmPublication(
   used: Used,
 ): Promise<string | undefined> {
   if (name === undefined || !PublicationName.safeParse(name).success) return undefined;
-  const stored = await bucketOf(context, "records").read(publicationKey(name), PublicationRow);
-  return isCallOf(stored?.value.publication, caller, used) ? name : undefined;
+  const { publications } = context;
+  if (isCallOf(await publications.get(name), caller, used)) return name;
+  // It may have been published in the last second.
+  publications.forget(name);
+  return isCallOf(await publications.get(name), caller, used) ? name : undefined;
 }
+
+export const readPublication = async (records: Bucket, name: string): Promise<Publication | undefined> =>
+  (await records.read(publicationKey(name), PublicationRow))?.value.publication;

@@ -5,7 +5,7 @@ import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
-import { readChildren } from "../tree.ts";
+import { readChildren } from "../relatives.ts";
 import { sumUsage } from "../../../../shared/requests/sum-usage.ts";
 import { readApprovals } from "./approvals.ts";
 import { readCalls } from "./calls.ts";

@@ -109,6 +109,8 @@ export type PlainMessage = {
   readonly madeFor?: MadeFor | undefined;
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
+  /** Set if the space has certainly stored nothing for the conversation of the request's thread. */
+  readonly isNewConversation?: boolean | undefined;
   readonly text: string;
   /** What `text` was made from, as far as it was kept. */
   readonly parts: readonly Part[];

@@ -6,6 +6,7 @@
  * 2. Role requests are fetched only while the agent could start a turn, or needs one to try. A paused agent returns the one it holds.
  * 3. No turn starts before the reset time of a usage limit, unless a person lifts it or a fallback is due.
  */
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { UsageLimit } from "../control/protocol.ts";
 import type { ConditionCode, Driver, TurnError } from "../drivers/driver.ts";
@@ -71,6 +72,16 @@ export class Scheduler {
   /** False if a role request that still arrives must go back to the broker. */
   get fetchesRole(): boolean {
     return this.#fetchesRole;
+  }
+
+  /** Whether a role request that arrived now would get its turn at once. If in doubt, it is false. */
+  get startsAtOnce(): boolean {
+    const { queue, stopping, launch } = this.#context;
+    const isReady = this.#fetchesRole && this.#stopExpected === undefined && !stopping.aborted;
+    const hasDelay = (this.#delays.current ?? this.#delays.retry ?? this.#delays.usage.limit) !== undefined;
+    const hasFreeConversation = !this.running.hasUnfinishedWork && (hasThreads(launch.persona) || this.running.isEmpty);
+    const isWaiting = (input: Input): boolean => input.kind !== "quiet-post" && !this.running.isRunning(input);
+    return isReady && !hasDelay && hasFreeConversation && this.running.hasRoom() && !queue.all().some(isWaiting);
   }
 
   /** What is holding the agent up, for its presence. */

@@ -32,7 +32,7 @@ export function startCounting(
       status.warn("cost", "its cost leaves out turns for which its present program reported none");
     }
     transcript.add("turn", `Turn ${turns + 1} ${describe(ending, tools)}`, { tokens });
-    status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
+    status.saveSoon({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   };
 }
 

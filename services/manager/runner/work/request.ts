@@ -88,7 +88,8 @@ export class TrackedRequestWork extends MessageWork {
 
   override get details(): Work["details"] {
     const madeFor = madeForRequest(this.#request.id, this.#request.from);
-    return { ...super.details, request: receivedOf(this.#request), madeFor, trace: this.#tracked };
+    const { isNewConversation } = this.#begun ?? {};
+    return { ...super.details, request: receivedOf(this.#request), madeFor, trace: this.#tracked, isNewConversation };
   }
 
   /** Streams the latest passage that is not blank, because that becomes the answer. */

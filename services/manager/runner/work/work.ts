@@ -89,7 +89,7 @@ export type Work = {
   /** The turn's own message, with what the model needs to answer it. */
   readonly message: PromptMessage;
   /** What a program without a model gets beside the text. */
-  readonly details: Pick<PlainMessage, "files" | "request" | "madeFor" | "trace">;
+  readonly details: Pick<PlainMessage, "files" | "request" | "madeFor" | "trace" | "isNewConversation">;
   /** The files of the turn's own message. */
   readonly received: readonly ReceivedFile[];
   readonly listener?: OutputListener;

@@ -45,6 +45,8 @@ export type InboxConsumersOptions = {
   readonly random: RandomBytes;
   readonly denials: DenialWatch;
   readonly call: Call;
+  /** Can claim a role request in place of its take. See `../takes/takes.ts`. */
+  readonly tryBegin: (item: InboxItem) => Promise<boolean> | undefined;
   /** Reads the daemons' principals from the space settings. */
   readonly daemons: () => Promise<Readonly<Record<string, string>>>;
   readonly launch: AgentLaunch | undefined;
@@ -131,7 +133,10 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
           const isGone = (): boolean => hold.settled();
           return mailbox.pushUnclaimed({ isGone, open: async () => (isGone() ? "gone" : "show") }, item);
         }
-        mailbox.pushUnclaimed(taker.claimFor(hold, item.id), item);
+        mailbox.pushUnclaimed(
+          taker.claimFor(hold, item.id, () => options.tryBegin(item)),
+          item,
+        );
       },
       ...(rail === "durable" ? { copies: { ...createBackstop(copies), call: options.call } } : {}),
       onState: stateListener(rail, durable),

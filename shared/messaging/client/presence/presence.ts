@@ -55,7 +55,7 @@ export type PresenceChange = {
 };
 
 export type PresenceWriter = {
-  /** Updates the record and publishes it immediately. */
+  /** Updates the record, and publishes it immediately if it has changed. */
   readonly set: (change: PresenceChange) => void;
   readonly record: () => Presence;
   /** Starts publishing, unless it has already started or stopped. */
@@ -128,6 +128,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
     set: (change) => {
       const next = applyChange(state, change, now());
       const nextCard = change.skills === undefined ? card : { ...card, skills: [...change.skills] };
+      if (nextCard === card && JSON.stringify(next) === JSON.stringify(state)) return;
       assertValid({ card: nextCard, ...next, ts: now() });
       [card, state] = [nextCard, next];
       if (timer !== undefined) beat();

@@ -12,6 +12,8 @@
  * 3. If the service rejects a take, the request is dropped without an ack. But if our epoch was out of date, it is
  *    NAKed, so that it comes back and is taken with the new one.
  * 4. If the service is busy or unreachable, the request is withheld and retried later. The cause is reported once.
+ * 5. The first delivery of a request whose result the service records can be claimed by `begin` instead. Invariant 1 holds
+ *    for that too, and if it fails, a take follows.
  */
 import { backoffDelay } from "../../../core/async/backoff.ts";
 import { toCotalError } from "../../../core/contract/errors.ts";
@@ -39,12 +41,15 @@ export type TakerOptions = {
   readonly onRetry: () => void;
 };
 
+/** See invariant 5. Resolves with whether the request has been claimed, and returns undefined if it has not tried. */
+type TryBegin = () => Promise<boolean> | undefined;
+
 export type Taker = {
   /** Fetches the queue's epoch. Resolves after the first attempt and retries in the background. */
   readonly begin: () => Promise<void>;
   readonly epoch: () => string | undefined;
   /** Returns the check with which the mailbox takes the request whose message ID is `id`. */
-  readonly claimFor: (hold: Hold, id: string) => EntryClaim;
+  readonly claimFor: (hold: Hold, id: string, tryBegin?: TryBegin) => EntryClaim;
   /** Call `down` when the connection drops, and `up` when it is restored. */
   readonly down: () => void;
   readonly up: () => void;
@@ -54,6 +59,8 @@ export type Taker = {
 const BACKOFF = { baseMs: 500, capMs: 10_000 };
 /** How many takes in a row may succeed but not count (invariant 1) before backing off. */
 const MAX_TAKES = 3;
+/** A delivery that is younger than this still has its ack wait before it. */
+const FRESH_MS = 100;
 
 export function createTaker(options: TakerOptions): Taker {
   const { role, rail, call, events, isUp, timeoutMs } = options;
@@ -166,10 +173,30 @@ export function createTaker(options: TakerOptions): Taker {
     return retryLater(undefined);
   };
 
+  /** The request is begun only once. If the mailbox claims it again, that is a take. */
+  const claimFor: Taker["claimFor"] = (hold, id, tryBegin) => {
+    const receivedAt = performance.now();
+    const take = claim(hold, id);
+    let mayBegin = true;
+    const open = async (): Promise<ClaimDecision> => {
+      const isUntouched = (): boolean => !hold.settled() && hold.isAlive() && hold.latestDelivery().count === 1;
+      const disconnectsBefore = disconnectCount;
+      const beginning = mayBegin && isUp() && !closed && isUntouched() ? tryBegin?.() : undefined;
+      if (beginning === undefined) return take();
+      mayBegin = false;
+      if (performance.now() - receivedAt > FRESH_MS) hold.renew();
+      if (!(await beginning) || disconnectCount !== disconnectsBefore || !isUntouched()) return take();
+      markHealthy();
+      hold.startRenewing();
+      return "show";
+    };
+    return { open, isGone: () => hold.settled() };
+  };
+
   return {
     begin: startOrResume,
     epoch: () => epoch,
-    claimFor: (hold, id) => ({ open: claim(hold, id), isGone: () => hold.settled() }),
+    claimFor,
     down: () => {
       disconnectCount += 1;
       rail.down();

@@ -44,7 +44,7 @@ type Access = { readonly session: Session; readonly turn: TurnAccess; readonly s
 export const fitsInEntry = (steps: readonly Step[]): boolean =>
   encodeJson(steps).length <= CONVERSATION_LIMITS.entryBytes;
 
-export async function openConversation(access: Access, ref: RoundRef): Promise<Conversation> {
+async function readEntries(access: Access, ref: RoundRef): Promise<ConversationEntry[]> {
   const entries: ConversationEntry[] = [];
   let cursor: number | undefined;
   do {
@@ -52,7 +52,12 @@ export async function openConversation(access: Access, ref: RoundRef): Promise<C
     entries.push(...page.entries);
     cursor = page.cursor;
   } while (cursor !== undefined);
+  return entries;
+}
 
+/** With `isEmpty`, it is not read. */
+export async function openConversation(access: Access, ref: RoundRef, isEmpty: boolean): Promise<Conversation> {
+  const entries = isEmpty ? [] : await readEntries(access, ref);
   entries.sort((a, b) => a.position - b.position || a.index - b.index);
   const byRound = Map.groupBy(entries, ({ round }) => round);
   const id = "request" in ref ? (requestIdOf(ref.request.messageId) ?? "") : ref.id;

@@ -73,7 +73,8 @@ function driveConversation(shared: Shared, thread?: string): Driver {
     };
     try {
       const ref = refOf(host, thread, message);
-      conversation = await openConversation({ session, turn, signal: lateSignal }, ref);
+      const isEmpty = message.isNewConversation === true && ref.name === undefined;
+      conversation = await openConversation({ session, turn, signal: lateSignal }, ref, isEmpty);
       storedBefore = modelSteps(conversation.steps);
       const earlier = conversation.earlier.filter(({ at }) => at >= (store.state.freshAt ?? 0));
       const inputs = inputsOf(text, message, turn, conversation.steps);
