@@ -122,6 +122,7 @@ export async function openSpace(
     concurrency: scope.concurrency,
     perHolder: scope.perCaller,
     onEvent: telemetry.onAnycast,
+    findBeginning: (sender, messageId) => requests.findBeginning(sender, messageId),
     findBegun: () => requests.findBegun(),
   });
   scope.onStop(anycast.stop);

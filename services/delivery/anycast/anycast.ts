@@ -7,7 +7,7 @@ import type { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delive
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { createNotices, noticeSubject } from "./notices.ts";
 import { type RailEvent, serveTakes } from "./rail.ts";
-import { type Requests, createRequests } from "./takes.ts";
+import { type FindBeginning, type Requests, createRequests } from "./takes.ts";
 import { brokerAnycastStore } from "./store.ts";
 import { type AnycastSweepResult, startAnycastSweep, sweepAnycast } from "./sweep.ts";
 import { type BegunRequest, type Untaken, createUntakenWatch, withBegun } from "./untaken.ts";
@@ -31,6 +31,8 @@ export type AnycastOptions = {
   readonly concurrency: number;
   readonly perHolder: number;
   readonly onEvent: (event: AnycastEvent) => void;
+  /** These two know of the requests that were begun in place of a take. */
+  readonly findBeginning?: FindBeginning;
   readonly findBegun?: () => Promise<readonly BegunRequest[]>;
   /** For tests: a writer that simulates crashes. */
   readonly writer?: Writer;
@@ -63,6 +65,7 @@ export function createAnycast(options: AnycastOptions): Anycast {
     store,
     now: Date.now,
     onPendingNotices: notices.enqueue,
+    findBeginning: options.findBeginning,
     lastNotice: (sender) => store.lastNotice(noticeSubject(options, sender)),
   });
   const untaken = createUntakenWatch();

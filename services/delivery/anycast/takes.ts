@@ -8,6 +8,8 @@
  * 2. The row is the source of truth. A conflict or an unknown write outcome is resolved by reading it again.
  * 3. A cancel records `removal: "pending"` before it deletes the message, so any process can finish it.
  * 4. Callers learn nothing about other senders' requests.
+ * 5. A holder that has begun a request in place of a take has no row, but counts as having taken its first delivery. That
+ *    matters after a crash of the broker, which can then make a first delivery twice.
  */
 import { isCode, isUnknownOutcome } from "../../../shared/core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
@@ -34,6 +36,12 @@ import {
 } from "./row.ts";
 import type { AnycastStore, FoundRow } from "./store.ts";
 
+/** Returns who has begun the open request with this message, and when. */
+export type FindBeginning = (
+  sender: string,
+  messageId: string,
+) => Promise<{ readonly agent: string; readonly at: number } | undefined>;
+
 export type RequestsDeps = {
   readonly store: AnycastStore;
   /** Epoch milliseconds. */
@@ -42,6 +50,7 @@ export type RequestsDeps = {
   readonly onPendingNotices: (key: string, written?: FoundRow) => void;
   /** A recent sequence on the sender's notice subject, or 0. The check for a duplicate notice starts there. */
   readonly lastNotice: (sender: string) => Promise<number>;
+  readonly findBeginning?: FindBeginning | undefined;
 };
 
 /** A validated take. The role and holder come from the NATS subject on which it arrived. */
@@ -87,7 +96,7 @@ type Snapshot = {
   readonly lostRev?: number;
 };
 
-export function createRequests({ store, now, onPendingNotices, lastNotice }: RequestsDeps): Requests {
+export function createRequests({ store, now, onPendingNotices, lastNotice, findBeginning }: RequestsDeps): Requests {
   /** Any earlier read of the creation time can be the first of the two in invariant 1. */
   let lastCreated: string | undefined;
 
@@ -127,6 +136,10 @@ export function createRequests({ store, now, onPendingNotices, lastNotice }: Req
       if (stored === undefined) return rejectedTake(found?.row?.state === "cancelled" ? "cancelled" : "gone");
       const { id } = stored;
       if (id === undefined || stored.role !== role || id !== body.id) return rejectedTake("mismatch");
+      const begun = body.count === 1 && found?.row === undefined ? await findBeginning?.(stored.sender, id) : undefined;
+      // A restore recreates the queue, and any holder may then take what was begun before.
+      if (begun !== undefined && begun.agent !== holder && begun.at >= Date.parse(created))
+        return rejectedTake("taken");
       const claim = { holder: { id: holder, name: body.from.name }, count: body.count };
       const decision = decideTake(found?.row, { ...stored, id }, claim, now(), lostRev + 1);
       if (decision.kind === "refused") return rejectedTake(decision.code);

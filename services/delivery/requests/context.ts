@@ -74,6 +74,7 @@ export type RequestContext = {
   readonly lookup: Lookup;
   /** Its result changes whenever the broker may have lost messages. */
   readonly connectionChanges: () => number;
+  readonly connectedAt: () => number;
   /** Sequences that are lower than those of all messages that are stored from now on. */
   readonly recentSequences: () => Promise<RequestRow["after"]>;
   /** See `lifecycles.ts`. */

@@ -8,8 +8,9 @@
  * If that does not count, it has only checked, and takes the request as usual.
  */
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
-import type { RequestArgs, RequestReport } from "../../../shared/requests/contract/requests.ts";
+import type { RequestArgs, RequestRef, RequestReport } from "../../../shared/requests/contract/requests.ts";
 import { type RequestRow, requesterOf } from "../../../shared/requests/rows.ts";
+import type { FindBeginning } from "../anycast/takes.ts";
 import { apply } from "./apply.ts";
 import { type RequestContext, readRequestByRef, recallRequest } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
@@ -41,12 +42,20 @@ export async function handleAsRecipient(
   return { ...reportOf(request), requester: requesterOf(request), ...begun, ...(isLeftToOthers && { isLeftToOthers }) };
 }
 
+/** For the take of §8.1. The message of a request that has moved was never begun without a take. */
+export async function findBeginning(context: RequestContext, ref: RequestRef): ReturnType<FindBeginning> {
+  const { agent, startedAt: at, moves, end } = (await readRequestByRef(context, ref)) ?? {};
+  return agent === undefined || at === undefined || (moves ?? end) !== undefined ? undefined : { agent, at };
+}
+
 async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow | undefined> {
   const { op, isFirstDelivery, beginIfFirst, replySeq, usage } = args;
   const isUsual = op === "begin" ? isFirstDelivery === true : beginIfFirst === true || replySeq !== undefined;
   if (!isUsual || usage !== undefined) return undefined;
   const request = recallRequest(context, args) ?? (await readRequestByRef(context, args));
   if (request === undefined || request.end !== undefined || request.moves !== undefined) return undefined;
+  // A broker that has crashed since can make a first delivery twice, and only the take knows of another holder's take.
+  if (beginIfFirst === true && request.createdAt <= context.connectedAt()) return undefined;
   return op === "check" && replySeq !== undefined
     ? endWithOwnReply(context, request, replySeq, me)
     : beginFirst(context, request, me);

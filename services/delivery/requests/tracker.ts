@@ -1,4 +1,5 @@
 /** Starts the tracking of one space's requests. */
+import type { FindBeginning } from "../anycast/takes.ts";
 import { waitSettled } from "../../../shared/core/async/wait.ts";
 import type { BegunRequest } from "../anycast/untaken.ts";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -12,7 +13,7 @@ import type { ConversationArgs, ConversationPage } from "../../../shared/request
 import type { OwnStateAnswer, OwnStateArgs } from "../../../shared/requests/contract/own-state.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
-import { countConnectionChanges } from "../connection-count.ts";
+import { countConnectionChanges, watchConnectedAt } from "../connection-count.ts";
 import { createKeyedBatches } from "../../../shared/core/async/keyed-batches.ts";
 import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { createTaskListings } from "./a2a-listing/listings.ts";
@@ -34,6 +35,7 @@ import { hasOnlineHolder } from "./presence.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { monitorHealth } from "./health/monitor.ts";
 import type { HealthThresholds } from "./health/thresholds.ts";
+import { findBeginning } from "./recipient.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
@@ -49,6 +51,7 @@ export type RequestTracker = {
   readonly handleOwnState: (args: OwnStateArgs, caller: Caller) => Promise<OwnStateAnswer>;
   readonly handleRequester: (args: RequesterArgs) => Promise<RequesterAnswer>;
   readonly findWaiting: FindWaiting;
+  readonly findBeginning: FindBeginning;
   /** The open role requests that a holder has begun. */
   readonly findBegun: () => Promise<BegunRequest[]>;
   readonly operatorHandlers: HandlerTable;
@@ -89,6 +92,7 @@ export function trackRequests(
     replies: createReplyIndex(store, space, connectionChanges),
     lookup: createLookup(cursorStore, space, telemetry.onError),
     connectionChanges,
+    connectedAt: watchConnectedAt(store),
     recentSequences: () => sequences.get(String(connectionChanges())),
     readLifecycles: shareReads((pattern) => readLifecycles(bucketOf({ store, space }, "acl"), pattern)),
     rows: createRowMemory(connectionChanges, 8 * MEBI),
@@ -136,6 +140,7 @@ export function trackRequests(
     handleRequester: (args) => handleRequester(withOwnLookups(context), args),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
+    findBeginning: (sender, messageId) => findBeginning(context, { sender, messageId }),
     findBegun: async () => {
       await open.catchUp();
       return [...open.byKey.values()].flatMap(({ begun }) => begun ?? []);

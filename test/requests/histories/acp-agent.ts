@@ -5,11 +5,11 @@ import { openPeer, toolCaller } from "../../../services/manager/runner/scripted/
 import { type Ending, type Means, type Resume, type Target, handle } from "./behaviour.ts";
 import { type Holder, type Item, type Model, THREAD_FILE, type Tool } from "./model.ts";
 
-const FAILED_CALL = "a failed call";
-
 type Conversation = {
   /** What continues the work when a peer replies, by the id of the question. */
   readonly waiting: Map<string, Resume>;
+  /** The same for questions whose calls have failed, by their text. Such a call can still have sent its question. */
+  readonly unconfirmed: Map<string, Resume>;
   /** The path of each request's `THREAD_FILE`. */
   readonly threadFiles: Map<Item, string>;
   call?: (tool: string, args: object) => Promise<Record<string, string>>;
@@ -23,7 +23,11 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
   const open = ({ sessionId = randomUUID(), mcpServers }) => {
     const [_bridge, toolSocket, thread] = mcpServers[0].args;
     const callTool = toolCaller(toolSocket, thread);
-    const conversation = conversations.get(sessionId) ?? { waiting: new Map(), threadFiles: new Map() };
+    const conversation = conversations.get(sessionId) ?? {
+      waiting: new Map(),
+      unconfirmed: new Map(),
+      threadFiles: new Map(),
+    };
     conversation.call = async (tool, args) => {
       const { ok, text } = await callTool(tool, args);
       if (!ok) throw new Error(text);
@@ -34,7 +38,7 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
   };
 
   const respond = async (sessionId: string, message, interrupted: Promise<void>): Promise<string> => {
-    const { waiting, threadFiles, call } = conversations.get(sessionId);
+    const { waiting, unconfirmed, threadFiles, call } = conversations.get(sessionId);
     const send = (to: Target, text: string) =>
       "role" in to ? call("cotal_anycast", { ...to, text }) : call("cotal_dm", { to: to.agent, text });
     const attached = message.attachedFiles ?? [];
@@ -63,9 +67,8 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
         hasHandedOver = true;
       },
       ask: async (to, text, tool: Tool, resume) => {
-        // A call that fails can still have sent the question. A model would recognise its reply.
         const sent = await request(to, text, tool).catch((error) => {
-          waiting.set(FAILED_CALL, resume);
+          unconfirmed.set(text, resume);
           throw error;
         });
         const hasEnded = sent.state !== undefined && sent.state !== "waiting" && sent.state !== "working";
@@ -75,10 +78,15 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
       },
     };
     if (holder.kind === "declared") Object.assign(means, { handOver: undefined, asksOnlyRoles: true });
-    const onReply = waiting.get(message.replyTo) ?? waiting.get(FAILED_CALL);
+    const isUnknownReply = message.replyTo !== undefined && !waiting.has(message.replyTo);
+    // A model would recognise the reply by the question that it repeats, which only a failure does not.
+    const isAbout = (text: string) => message.text.includes(text) || stateIn(message.text) === "failed";
+    const question = isUnknownReply ? unconfirmed.keys().find(isAbout) : undefined;
+    const onReply = waiting.get(message.replyTo) ?? unconfirmed.get(question);
+    unconfirmed.delete(question);
     let ending: Ending | undefined;
     if (message.replyTo === undefined) ending = await handle(model, holder, message.text, means);
-    else if (onReply === undefined) return "What is this about?";
+    else if (onReply === undefined) return `What is this about? ${message.replyTo}: ${message.text}`;
     else ending = onReply({ state: message.state ?? stateIn(message.text), text: message.text });
 
     if (ending === undefined) return "I will get back to you.";

@@ -100,7 +100,7 @@ export function checkResults({ model, space }: History): void {
     const mayHaveCrashed = space.hasKilledModelAgents() && item.visits[0]?.holder.kind === "model";
     // A holder cannot acknowledge or extend a message while the broker is down, so the broker can deliver it again.
     const [first] = rootOf(item).visits;
-    const mayBeRedelivered = mayHaveCrashed || (first !== undefined && space.wasBrokerDownSince(first.at));
+    const mayBeRedelivered = mayHaveCrashed || (first !== undefined && space.hadLongOutageSince(first.at));
     if (item.visits.length > 1 && !mayBeRedelivered && !model.has(...DISRUPTIONS, "retry") && !mayBeGivenUp(item))
       model.report(1, "a request runs twice", item.marker);
     for (const visit of item.visits) checkPrompt(model, item, visit);

@@ -9,7 +9,7 @@ import { withDaemons } from "../../support/programs/cli.ts";
 import { recordedPid } from "../../support/spaces/local-space.ts";
 import { personaText } from "../../support/spaces/managed-space.ts";
 import { searchFolder } from "../erase/markers.ts";
-import type { HistoryVersion } from "./version.ts";
+import { ACK_WAIT_MS, type HistoryVersion } from "./version.ts";
 
 export type HistorySpace = Awaited<ReturnType<typeof startHistorySpace>>;
 
@@ -65,7 +65,7 @@ export async function startHistorySpace(version: HistoryVersion) {
   const erase = (...target: string[]) => operate("task", "erase", ...target, "--yes");
   let kills = 0;
   let modelAgentKills = 0;
-  let brokerReturnedAt = 0;
+  const brokerOutages: { from: number; to?: number }[] = [];
   const restart = async (name: "delivery" | "broker") => {
     // Without the broker, no call gets through until every daemon has its connections and leases again.
     kills += name === "broker" ? 2 : 1;
@@ -73,9 +73,10 @@ export async function startHistorySpace(version: HistoryVersion) {
     if (killed > 0) process.kill(killed, "SIGKILL");
     const isBack = async () =>
       ![0, killed].includes(recordedPid(state, name)) && (await run("task", "limits")).code === 0;
-    if (name === "broker") brokerReturnedAt = Infinity;
+    const outage: (typeof brokerOutages)[number] = { from: Date.now() };
+    if (name === "broker") brokerOutages.push(outage);
     while (!(await isBack())) await sleep(200);
-    if (name === "broker") brokerReturnedAt = Date.now();
+    outage.to = Date.now();
   };
   const doctor = async (): Promise<string[]> => {
     for (;;) {
@@ -106,7 +107,9 @@ export async function startHistorySpace(version: HistoryVersion) {
     restartDelivery: shareNextRun(() => restart("delivery")),
     crashBroker: shareNextRun(() => restart("broker")),
     countKills: () => kills,
-    wasBrokerDownSince: (time: number) => brokerReturnedAt >= time,
+    /** A holder renews a message when it has used up at most half of its acknowledgement wait. */
+    hadLongOutageSince: (time: number) =>
+      brokerOutages.some(({ from, to = Date.now() }) => to >= time && to - from >= ACK_WAIT_MS / 2),
     /** The model agents of all histories share a process, and a third crash gives a request up. */
     mayKillModelAgents: () => (modelAgentKills += 1) <= 2,
     hasKilledModelAgents: () => modelAgentKills > 0,

@@ -8,6 +8,7 @@ import { bundledChild } from "../../support/programs/bundled-child.ts";
 export type HistoryVersion = Awaited<ReturnType<typeof buildVersion>>;
 
 export const OPEN_PER_THREAD = 8;
+export const ACK_WAIT_MS = 10_000;
 
 /** Each is looked for in all source files, so that it is still found after its file has moved. */
 const CHANGED_LIMITS = [
@@ -17,8 +18,8 @@ const CHANGED_LIMITS = [
   ["openPerThread: 100", `openPerThread: ${OPEN_PER_THREAD}`],
   ["peerWaitMs: 45_000", "peerWaitMs: 300"],
   ["retryMs: 2000,", "retryMs: 200,"],
-  ["ack_wait: 60 * SECOND_NS", "ack_wait: 10 * SECOND_NS"],
-  ["ackWaitMs: 60_000", "ackWaitMs: 10_000"],
+  ["ack_wait: 60 * SECOND_NS", `ack_wait: ${ACK_WAIT_MS / 1000} * SECOND_NS`],
+  ["ackWaitMs: 60_000", `ackWaitMs: ${ACK_WAIT_MS}`],
   // Every CLI command of every history connects as the same actor, and a local space has no setting for these.
   ["actor: { burst: 30, perMinute: 30 }", "actor: { burst: 10_000, perMinute: 10_000 }"],
   ["owner: { burst: 600, perMinute: 600 }", "owner: { burst: 10_000, perMinute: 10_000 }"],

@@ -30,6 +30,7 @@ const ROWS = {
   new: NEW,
   held: { ...NEW, heldFor: ROLE, dueAt: 1500 },
   unsent: { ...NEW, route: ROLE },
+  first: { ...NEW, route: ROLE, releasedAt: 1000, opensConversation: true },
   sent: SENT,
   moved: { ...NEW, route: ROLE, moves: 1 },
   child: { ...SENT, ownExpiresAt: 20_000 },
@@ -59,6 +60,8 @@ const EVENTS = {
   "predecessor's stop": { kind: "stopped", by: { ...ANN, agentUid: "a0" } },
   move: { kind: "moved", from: "o.ann", seen: WORKING, lastSeq: 7 },
   answer: { kind: "ended", end: ANSWER, reply, by: BOB, usage: { tokens: 3 } },
+  "named answer": { kind: "ended", end: ANSWER, reply: { ...reply, isNamedByAgent: true }, by: ANN },
+  withdraw: { kind: "route-withdrawn" },
   cancel: { kind: "ended", end: CANCELLATION },
   child: { kind: "child-added", child: CHILD },
   "other child": { kind: "child-added", child: { ...CHILD, id: "req_other" } },
@@ -80,8 +83,8 @@ const LATE_EVENTS = {
 
 const apply = (row: string, event: string) =>
   transition(Object.freeze(ROWS[row]), EVENTS[event] ?? LATE_EVENTS[event], NOW);
-const describe = ({ kind, to, result, limit, seq }) =>
-  [kind, to?.actor, result?.state, limit, seq].filter((each) => each !== undefined).join(" ");
+const describe = ({ kind, to, reply: carried, limit, seq }) =>
+  [kind, to?.actor, carried && "answered", limit, seq].filter((each) => each !== undefined).join(" ");
 
 const START = ["release", "announce shop"];
 const END = ["count-end", "release"];
@@ -110,9 +113,11 @@ test.each([
     "answer",
     "ended",
     { ...BOB, end: ANSWER, content: undefined, receivedBy: ["o.ann"], usage: { "o.bob": { tokens: 3 } } },
-    [...END, "announce shop answered", "announce bob"],
+    ["count-end", "announce shop answered", "announce bob"],
   ],
-  ["parent", "answer", "ended", { end: ANSWER }, [...END, "announce shop", "announce bob"]],
+  ["working", "named answer", "ended", { end: ANSWER }, ["count-end", "announce shop answered"]],
+  ["cancelled", "send", "ended", { seq: 2 }, ["remove-from-queue 2"]],
+  ["first", "withdraw", "new", { route: undefined, releasedAt: undefined, opensConversation: undefined }, []],
   ["sent", "cancel", "ended", { content: CONTENT }, [...END, "announce shop", "announce", "remove-from-queue 2"]],
   [
     "held",
@@ -121,7 +126,7 @@ test.each([
     { content: CONTENT, unsent: undefined },
     [...END, "announce shop", "announce", "remove-from-queue"],
   ],
-  ["working", "child", "working", { children: [CHILD] }, []],
+  ["working", "child", "working", { children: [CHILD], descendants: 1 }, []],
   ["child", "parent's answer", "routed", { isHandedOver: true, expiresAt: 20_000 }, []],
   ["child", "parent's later deadline", "routed", { expiresAt: 12_000 }, []],
   ["sent", "search", "routed", { after: { dm: 20_000, task: 1 } }, []],
@@ -157,7 +162,9 @@ test.each([
   ["full", "child", []],
   ["full", "other child", ["refuse children"]],
   ["full", "descendant", ["refuse descendants"]],
-  ["cancelled", "send", ["remove-from-queue 2"]],
+  ["erased", "send", ["remove-from-queue 2"]],
+  ["sent", "send", []],
+  ["unsent", "withdraw", []],
   ["erased", "retry", []],
   ["erased", "erase", []],
 ])("a request that is %s is not changed by the event %s", (from, event, effects) => {
