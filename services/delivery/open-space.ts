@@ -7,6 +7,7 @@
  * 3. Shutdown aborts connection checks in progress instead of waiting for them.
  * 4. JetStream API requests are answered before the service registers or is ready, and so before `cotal up` returns.
  */
+import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { currentGroupCount } from "../../shared/messaging/server/markers.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
@@ -54,6 +55,7 @@ export async function openSpace(
   });
   const { identity, me, incarnation, front, store } = instance;
   const { instanceId } = incarnation;
+  for (const { nc } of [front, store]) combineWrites(nc);
   // Reads use their own connections, so that a flood of them cannot block anything else.
   const readFront = await connect("reads", await identity.credential("delivery-reader", identity.front, incarnation));
   const readStore = await connect(
@@ -133,8 +135,11 @@ export async function openSpace(
     ...settings,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
-    openFront: async () =>
-      (await connect("requests", await identity.credential("request-sender", identity.front, {}))).nc,
+    openFront: async () => {
+      const { nc } = await connect("requests", await identity.credential("request-sender", identity.front, {}));
+      combineWrites(nc);
+      return nc;
+    },
   });
 
   const stopping = new AbortController();

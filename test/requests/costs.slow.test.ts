@@ -57,7 +57,7 @@ async function untilSwept(rounds: number) {
   subscription.unsubscribe();
 }
 
-test("a request in a thread, with limits and two children, takes under 70 reads", async () => {
+test("a request in a thread, with limits and two children, takes under 30 reads", async () => {
   const [desk, billing, shipping] = [await newRole({}), await newRole(), await newRole()];
   for (const { holder } of [billing, shipping]) holder.onRequest(() => "a fact");
   desk.holder.onRequest(async ({ ask }) => {
@@ -74,7 +74,7 @@ test("a request in a thread, with limits and two children, takes under 70 reads"
     counts.push(reads);
   }
   // On a busy machine, polls add to some of them.
-  expect(Math.min(...counts)).toBeLessThan(70);
+  expect(Math.min(...counts)).toBeLessThan(30);
 });
 
 test("a restart and a list of open requests read no old requests, and an hourly limit still holds", async () => {

@@ -1,4 +1,5 @@
 /** Looks up a request's parties in the ledger. An open space has no ledger, so there everyone exists and has every role. */
+import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
@@ -10,13 +11,19 @@ import type { Lifecycle, RequestContext } from "./context.ts";
 const activeLifecycles = (context: RequestContext, address: string, uid = "*"): Promise<readonly Lifecycle[]> =>
   context.readLifecycles(`${address}.${uid}`);
 
-/** `pattern` is `owner.actor.uid`, or `owner.actor.*`. */
-export async function readLifecycles(acl: Bucket, pattern: string): Promise<Lifecycle[]> {
-  const uidOf = (key: string): string => key.slice(key.lastIndexOf(".") + 1);
-  if (uidOf(pattern) === "*")
-    return (await acl.list(pattern, AclRow)).map(({ key, value }) => ({ uid: uidOf(key), role: value.role }));
-  const row = await acl.read(pattern, AclRow);
-  return row === undefined ? [] : [{ uid: uidOf(pattern), role: row.value.role }];
+const uidOf = (key: string): string => key.slice(key.lastIndexOf(".") + 1);
+
+/** The reader's `pattern` is `owner.actor.uid`, or `owner.actor.*`. */
+export function createLifecycleReader(acl: Bucket): RequestContext["readLifecycles"] {
+  const list = shareReads(async (pattern) =>
+    (await acl.list(pattern, AclRow)).map(({ key, value }) => ({ uid: uidOf(key), role: value.role })),
+  );
+  return async (pattern) => {
+    if (uidOf(pattern) === "*") return list(pattern);
+    // Commands that arrive together share this read, because the connection combines its writes.
+    const row = await acl.read(pattern, AclRow);
+    return row === undefined ? [] : [{ uid: uidOf(pattern), role: row.value.role }];
+  };
 }
 
 /** Returns a context for one command, which looks up each party once. So every lookup starts after the command arrived. */

@@ -15,7 +15,6 @@ import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/r
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges, watchConnectedAt } from "../connection-count.ts";
 import { createKeyedBatches } from "../../../shared/core/async/keyed-batches.ts";
-import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { createTaskListings } from "./a2a-listing/listings.ts";
 import { handleRequest } from "./command.ts";
 import { storeChanges } from "./apply.ts";
@@ -27,7 +26,7 @@ import { expireConversations } from "./conversations/expiry.ts";
 import { ConversationStore } from "./conversations/store.ts";
 import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
-import { readLifecycles, withOwnLookups } from "./lifecycles.ts";
+import { createLifecycleReader, withOwnLookups } from "./lifecycles.ts";
 import { createLookup, keepIndexing } from "./lookup/lookup.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { handleOwnState } from "./own-state/command.ts";
@@ -94,7 +93,7 @@ export function trackRequests(
     connectionChanges,
     connectedAt: watchConnectedAt(store),
     recentSequences: () => sequences.get(String(connectionChanges())),
-    readLifecycles: shareReads((pattern) => readLifecycles(bucketOf({ store, space }, "acl"), pattern)),
+    readLifecycles: createLifecycleReader(bucketOf({ store, space }, "acl")),
     rows: createRowMemory(connectionChanges, 8 * MEBI),
     threadRows: createRowMemory(connectionChanges, MEBI),
     taskRows: createRowMemory(connectionChanges, MEBI),

@@ -20,7 +20,10 @@ export type TextChange = {
   readonly isRestart: boolean;
 };
 
-/** Text that is written within this time of the last update waits for the next one. */
+/**
+ * Text that is written within this time of the last update waits for the next one. The first text waits as long, unless a
+ * reader has asked for it, so that a quick answer that nobody streams has no updates.
+ */
 const UPDATE_INTERVAL_MS = 40;
 const MAX_UPDATE_LENGTH = 16 * 1024;
 const random = pooledRandom();
@@ -35,6 +38,7 @@ export class DraftWriter {
   #draft = generateNonce(random);
   #text = "";
   #sentLength = 0;
+  #hasStarted = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(id: string, send: (update: TextUpdate) => void) {
@@ -44,7 +48,8 @@ export class DraftWriter {
 
   write(text: string): void {
     this.#text += text.slice(0, MAX_DRAFT_LENGTH - this.#text.length);
-    this.#flush();
+    if (this.#hasStarted) return this.#flush();
+    if (this.#text !== "" && this.#timer === undefined) this.#flushLater();
   }
 
   restart(): void {
@@ -54,8 +59,14 @@ export class DraftWriter {
   }
 
   resend(): void {
+    this.#hasStarted = true;
     this.#sentLength = 0;
     this.#flush();
+  }
+
+  /** The stored answer has the text that has not been sent. */
+  stop(): void {
+    clearTimeout(this.#timer);
   }
 
   #flush(): void {
@@ -65,7 +76,12 @@ export class DraftWriter {
     if (text === "") return;
     this.#sentLength += text.length;
     this.#send({ kind: "text", id: this.#id, draft: this.#draft, offset, text });
+    this.#flushLater();
+  }
+
+  #flushLater(): void {
     this.#timer = setTimeout(() => {
+      this.#hasStarted = true;
       this.#timer = undefined;
       this.#flush();
     }, UPDATE_INTERVAL_MS);

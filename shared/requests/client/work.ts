@@ -173,6 +173,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage, beg
       if (hasEnded) return;
       hasEnded = true;
       stopListening();
+      draft.stop();
       woken.resolve();
       // This makes the service read the reply now. Otherwise the sender's next read or the service's sweep does.
       const hints = isFirstDelivery && typeof onlyReplySeq === "number" ? { replySeq: onlyReplySeq } : {};

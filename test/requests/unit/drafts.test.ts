@@ -61,6 +61,24 @@ test.each([
   expectIntact(chunks);
 });
 
+test("the first text is sent at once only to a reader that has asked, and not after the work has ended", () => {
+  const sentBy = (asks: boolean, stops: boolean) => {
+    const texts: string[] = [];
+    const writer = new DraftWriter("id", ({ text }) => texts.push(text));
+    if (asks) writer.resend();
+    writer.write("quick");
+    const atOnce = texts.join("");
+    if (stops) writer.stop();
+    vi.runAllTimers();
+    return [atOnce, texts.join("")];
+  };
+  expect([sentBy(true, true), sentBy(false, false), sentBy(false, true)]).toEqual([
+    ["quick", "quick"],
+    ["", "quick"],
+    ["", ""],
+  ]);
+});
+
 test("any division of any text is streamed without a restart", async () => {
   const chunk = fc.string({ unit: fc.constantFrom("a", FIRST_HALF, SECOND_HALF), maxLength: 4 });
   await fc.assert(fc.property(fc.array(chunk), expectIntact), { numRuns: runs(300) });

@@ -1,4 +1,4 @@
-/** An unrestricted store account user for tests, minted from the keys in a state directory. */
+/** An unrestricted user of the store or the front account for tests, minted from the keys in a state directory. */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { encodeUser } from "@nats-io/jwt";
@@ -8,17 +8,27 @@ import { generateLifecycleUid, generateNonce } from "../../../shared/core/contra
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 
-export async function connectStoreObserver(state: string, url: string, space = "main"): Promise<Connection> {
+const SIGNERS = { store: ProvisionerFile.StoreSigner, front: ProvisionerFile.FrontSigner };
+
+export const connectStoreObserver = (state: string, url: string, space = "main"): Promise<Connection> =>
+  connectObserver(state, url, "store", space);
+
+export async function connectObserver(
+  state: string,
+  url: string,
+  name: keyof typeof SIGNERS,
+  space = "main",
+): Promise<Connection> {
   const paths = trustPaths(state);
-  const signer = readOrCreateKey(join(paths.provisioner(space), ProvisionerFile.StoreSigner), "account");
-  const account = readOrCreateKey(join(paths.spaceTrust(space), "store.nk"), "account");
+  const signer = readOrCreateKey(join(paths.provisioner(space), SIGNERS[name]), "account");
+  const account = readOrCreateKey(join(paths.spaceTrust(space), `${name}.nk`), "account");
   const user = newKey("user");
   const jwt = await encodeUser("looker", user.publicKey, signer.pair, { issuer_account: account.publicKey });
   return openConnection({
     servers: [url],
     authenticator: { jwt: () => jwt, sign: user.sign },
     inboxPrefix: inboxPrefix(generateLifecycleUid(randomBytes), generateNonce(randomBytes)),
-    name: "test store",
+    name: `test ${name}`,
     reconnect: { kind: "endless" },
   });
 }
