@@ -12,6 +12,8 @@ x-step: &step
   environment:
     COTAL_TEAM_SECRETS: /team-secrets
     COTAL_TEAM_FILES: /managed/.teams
+    # The team file of `cotal init --model` reads this.
+    MODEL_URL: ${MODEL_URL:-}
 
 services:
   team-secrets:

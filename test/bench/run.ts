@@ -53,6 +53,7 @@ import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
 import { storage, storageHeap, storageRun } from "./space/storage.ts";
 import { history } from "./tickets/history.ts";
+import { interfaces } from "./rivals/interfaces.ts";
 import { rivals } from "./rivals/rivals.ts";
 import { slowDisk } from "./rivals/slow-disk.ts";
 import { sync } from "./tickets/sync.ts";
@@ -80,6 +81,7 @@ const INSTALLED: Benches = {
   killed,
   ticket,
   rivals,
+  interfaces,
   "slow-disk": slowDisk,
   sync,
   history,

@@ -44,7 +44,7 @@ function answerIn(replies: readonly Reply[]): string {
 }
 
 /** `settings` are further environment variables. */
-export async function startCotal(cleanup: AsyncDisposableStack, settings: Record<string, string> = {}): Promise<Side> {
+export async function startCotal(cleanup: AsyncDisposableStack, settings: Record<string, string> = {}) {
   const model = await startModel(cleanup);
   const { home, env: clean } = newHome(cleanup);
   const state = join(home, "state");
@@ -59,19 +59,19 @@ export async function startCotal(cleanup: AsyncDisposableStack, settings: Record
   });
 
   writeFileSync(join(home, "cotal.yaml"), JSON.stringify(teamFile(model.url)));
-  await cotal("up", "--detach", "--port", String(await freePort()));
+  const port = await freePort();
+  await cotal("up", "--detach", "--port", String(port));
   await cotal("team", "up");
   await cotal("actor", "secret", "shop", "--a2a-only", "--out", "shop.json");
   await cotal("task", "limits", "support", "--max-requests-per-hour=1000000");
-  const { url } = (await items("agent", "publish", "support", "--role=support", "--caller=shop", "--rate=100000")).at(
-    -1,
-  );
+  const access = ["--role=support", "--caller=shop", "--rate=100000", "--mcp", "--chat"];
+  const { url } = (await items("agent", "publish", "support", ...access)).at(-1);
   const { owner, actor, secret } = JSON.parse(readFileSync(join(home, "shop.json"), "utf8"));
   const headers = { authorization: `Bearer ${owner}.${actor}.${secret}`, "a2a-version": "1.0" };
   const runners = new Set<number>((await items("ps")).flatMap(({ runnerPid }) => runnerPid ?? []));
   if (runners.size === 0) throw new Error("cotal ps shows no process of an agent");
 
-  return {
+  const side: Side = {
     name: "cotal",
     model,
     ask: async ({ text, conversation, isStreamed }) => {
@@ -91,4 +91,5 @@ export async function startCotal(cleanup: AsyncDisposableStack, settings: Record
       return new Map(roots.flatMap(([root, name]) => processTree(root).map((pid) => [pid, name] as const)));
     },
   };
+  return { ...side, cotal, url, headers, state, port };
 }
