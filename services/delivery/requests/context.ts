@@ -23,6 +23,7 @@ import type { Fairness } from "./fairness.ts";
 import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
+import type { QuickStarts } from "./quick-starts.ts";
 import type { ReplyIndex } from "./reply-index.ts";
 import type { RowMemory } from "./row-memory.ts";
 import type { RequestEvent, Transition } from "./transition.ts";
@@ -86,6 +87,7 @@ export type RequestContext = {
   /** This process's changes, by the key of their row. See `apply.ts`. */
   readonly changes: KeyedBatches<RequestChange, Transition & { readonly isChanged: boolean }>;
   readonly publications: RecentReads<Publication | undefined>;
+  readonly quickStarts: QuickStarts;
   readonly open: OpenRequests;
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;

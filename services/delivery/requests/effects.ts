@@ -40,6 +40,7 @@ export async function carryOut(
   const { telemetry, fairness, front, space, me } = context;
   switch (effect.kind) {
     case "count-start":
+      context.quickStarts.note(row);
       return telemetry.onStarted(row);
     case "count-end":
       recordRequestSpan(space, row);

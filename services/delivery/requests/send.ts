@@ -3,7 +3,7 @@
  *
  * The route is stored first, then the message, then the fact that it was sent. Whoever finds a route without that fact
  * searches for the message before sending it, because the broker detects a duplicate for only two minutes. That fact need
- * therefore not be stored at once, and usually shares the write of the recipient's `begin`.
+ * therefore not be stored at once, and can share the write of the recipient's `begin` (`quick-starts.ts`).
  */
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
@@ -12,17 +12,15 @@ import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.t
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
-import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
+import { type RequestRow, type ThreadRow, requestKey } from "../../../shared/requests/rows.ts";
 import { type Changed, apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { isAvailable, isOnline } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
+import { QUICK_START_MS } from "./quick-starts.ts";
 import { type Route, transition } from "./transition.ts";
 import { traceparentFor } from "./tracing.ts";
-
-/** An agent that is free begins sooner than this. */
-const SENT_DELAY_MS = 200;
 
 /** Call it after `settle`. Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -69,7 +67,13 @@ export async function sendRouted(
   const writer = createWriter({ nc: await context.front() });
   const { seq } = await writer.append(position.stream, position.filter, payload, { msgId });
   const sent = { kind: "sent", moves, seq } as const;
-  apply(context, request, sent, SENT_DELAY_MS).catch(context.telemetry.onError);
+  const { quickStarts, telemetry } = context;
+  if (!quickStarts.has(route)) return (await apply(context, request, sent)).row;
+  const forgetUnlessBegun = (): void => {
+    const stored = context.rows.get(requestKey(request.sender, request.id));
+    if (stored?.value.startedAt === undefined) quickStarts.forget(route);
+  };
+  apply(context, request, sent, QUICK_START_MS).then(forgetUnlessBegun, telemetry.onError);
   return transition(request, sent, Date.now()).row;
 }
 

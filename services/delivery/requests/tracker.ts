@@ -34,6 +34,7 @@ import { hasOnlineHolder } from "./presence.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { monitorHealth } from "./health/monitor.ts";
 import type { HealthThresholds } from "./health/thresholds.ts";
+import { QuickStarts } from "./quick-starts.ts";
 import { findBeginning } from "./recipient.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
@@ -99,6 +100,7 @@ export function trackRequests(
     taskRows: createRowMemory(connectionChanges, MEBI),
     changes: createKeyedBatches((changes) => storeChanges(context, changes)),
     publications: createRecentReads((name) => readPublication(records, name)),
+    quickStarts: new QuickStarts(),
     taskListings: createTaskListings(records, connectionChanges),
     conversations: new ConversationStore({
       nc: store,
