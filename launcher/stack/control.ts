@@ -55,7 +55,7 @@ export async function stackStatus(state: string): Promise<StackStatus> {
     return { kind: "none" };
   }
   if (!isAlive(record.launcher)) return { kind: "crashed", record, left: liveChildren(record) };
-  const daemons = record.daemons ?? daemonsFor(record.auth, OPTIONAL_DAEMONS);
+  const daemons = record.daemonsSleep === true ? [] : (record.daemons ?? daemonsFor(record.auth, OPTIONAL_DAEMONS));
   const children = await Promise.all(["broker", ...daemons].map((name) => childStatus(state, record, name)));
   return { kind: "running", record, children };
 }

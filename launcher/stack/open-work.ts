@@ -1,8 +1,9 @@
 /** Finds what a local space is still doing: in its files, and through the trust program in its store. */
 import { existsSync } from "node:fs";
 import { z } from "zod";
+import { pollInterval } from "../../shared/core/async/timings.ts";
+import { pause } from "../../shared/core/async/wait.ts";
 import { listIfThere, unlessFailing } from "../../shared/core/files.ts";
-import { PERSON_ACTOR } from "../../shared/identity/contract/people.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { OpenWork, openWorkOf } from "../../shared/spaces/contract/open-work.ts";
 import { SLEEP_VARIABLE } from "../processes/child-env.ts";
@@ -11,8 +12,11 @@ import { spareCheckouts, storedWorktrees } from "../state/manager-data.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { agentDirectories } from "../../shared/local/stored-agents.ts";
 import { publishedNames } from "./a2a-server.ts";
-import { webhookPaths } from "./notifier.ts";
+import { notifiedSpaces, webhookPaths } from "./notifier.ts";
 import { type BackgroundOptions, forEachSpace } from "./renewal.ts";
+
+/** Longer than the notifier needs to notice that work has ended. */
+const NOTIFIER_MS = pollInterval(30_000);
 
 const WorkReply = z.looseObject({ work: z.array(OpenWork) });
 const ClientsReply = z.looseObject({ actors: z.array(z.string()) });
@@ -47,13 +51,10 @@ export function maySleep(state: string, space: string): boolean {
   return process.env[SLEEP_VARIABLE] !== "off" && unlessFailing(isQuiet) === true;
 }
 
-/**
- * The CLI and the SDK record their uses of a space, but other clients do not. The person's own actor does not count,
- * because the notifier is always connected as that.
- */
+/** The CLI and the SDK record their uses of a space only when they connect, and other clients never do. */
 async function hasClients(trust: TrustProgram, state: string, space: string, server: string): Promise<boolean> {
   const { actors } = ClientsReply.parse(await trust.run(TrustCommand.Clients, { state, space, server }));
-  return actors.some((actor) => actor !== PERSON_ACTOR);
+  return actors.length > 0;
 }
 
 /** Returns the spaces that have no open work and no clients. One that cannot be examined is left out, with a warning. */
@@ -62,6 +63,13 @@ export async function findIdleSpaces(
   server: string,
   spaces: readonly string[],
 ): Promise<string[]> {
+  const idle = await examine(options, server, spaces);
+  if (!notifiedSpaces(options.state).some((space) => idle.includes(space))) return idle;
+  await pause(NOTIFIER_MS, options.signal);
+  return examine(options, server, idle);
+}
+
+async function examine(options: BackgroundOptions, server: string, spaces: readonly string[]): Promise<string[]> {
   const { state } = options;
   const idle: string[] = [];
   await forEachSpace(options, spaces, {

@@ -20,6 +20,7 @@ export type Recorder = {
   /** The same for a daemon that starts on demand. */
   readonly endOnDemand: (daemon: string) => void;
   readonly runsDaemon: (daemon: string) => boolean;
+  readonly daemonsSleep: (isSleeping: boolean) => void;
   readonly otherSpaces: (spaces: OtherSpaces) => void;
   /** Sets a child's health port, or clears it while the child restarts. */
   readonly health: (child: string, port: number | undefined) => void;
@@ -88,6 +89,10 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
       write();
     },
     runsDaemon: (daemon) => record?.daemons?.includes(daemon) === true,
+    daemonsSleep: (isSleeping) => {
+      if (record !== undefined) record = { ...record, daemonsSleep: isSleeping };
+      write();
+    },
     otherSpaces: (spaces) => {
       if (record !== undefined) record = { ...record, ...spaces };
       write();

@@ -1,6 +1,7 @@
 /**
  * Decides which local spaces the daemons serve. The launcher's own space opens first, and the others once it is ready.
- * A space that has not been used for days and has no open work sleeps: the daemons close it until it is used again.
+ * A space that has not been used for a while and has no open work sleeps: the daemons close it until it is used again.
+ * While all spaces sleep, the daemons do not run.
  *
  * Invariants
  * 1. A space sleeps only after an examination has found no open work. The file `asleep` records that result, and is
@@ -38,6 +39,7 @@ export type SpaceActions = {
   /** Ends the last two, for a space that is awake or has been removed. */
   readonly stopListening: (space: string) => void;
   readonly publish: (spaces: OtherSpaces) => void;
+  readonly needDaemons: (areNeeded: boolean) => void;
 };
 
 type Options = { readonly state: string; readonly report: Report; readonly signal: AbortSignal };
@@ -63,11 +65,15 @@ export function holdOtherSpaces(
   const { asleep: asleepFile, run: runFolder, used: usedFile } = launcherPaths(state);
   const phases = new Map<string, Phase>();
   const examinations = new Map<string, Examination>();
-  const others = (): string[] => knownSpaces(state).filter((space) => space !== own);
   const inPhase = (...wanted: Phase[]): string[] =>
     [...phases].flatMap(([space, phase]) => (wanted.includes(phase) ? space : []));
-  const publish = (): void =>
+  /** A space that has just been created has no phase, and so starts the daemons too. */
+  const updateDaemons = (): void =>
+    actions.needDaemons(phases.size === 0 || knownSpaces(state).some((space) => phases.get(space) !== "sleeping"));
+  const publish = (): void => {
     actions.publish({ sleeping: inPhase("sleeping"), opening: inPhase("waiting", "opening") });
+    updateDaemons();
+  };
   const warn = (thrown: unknown): void => {
     const message = `cannot open or close a space: ${toCotalError(thrown).message}`;
     if (!signal.aborted) report({ kind: "warning", message, next: "run cotal doctor" });
@@ -83,7 +89,7 @@ export function holdOtherSpaces(
       try {
         if (updatesFirst) await Promise.all([updated, actions.untilClosed(space)]);
         // The space may have been removed meanwhile.
-        if (signal.aborted || !others().includes(space)) return;
+        if (signal.aborted || !knownSpaces(state).includes(space)) return;
         unmarkClosed(state, space);
         await actions.untilServed(space);
       } finally {
@@ -92,7 +98,7 @@ export function holdOtherSpaces(
         actions.stopListening(space);
       }
     };
-    const existing = new Set(others());
+    const existing = new Set(knownSpaces(state));
     const updated = actions.update(spaces.filter((space) => existing.has(space)));
     await Promise.all(spaces.map((space) => openOne(space, updated)));
   };
@@ -119,7 +125,7 @@ export function holdOtherSpaces(
 
   const examineUnusedSpaces = async (): Promise<void> => {
     const isDue = (space: string): boolean => Date.now() - (lastExamination(space)?.at ?? 0) >= EXAMINE_AGAIN_MS;
-    const due = others().filter((space) => canClose(space) && isDue(space));
+    const due = knownSpaces(state).filter((space) => canClose(space) && isDue(space));
     const candidates = due.filter((space) => maySleep(state, space));
     const idle = candidates.length === 0 ? [] : await actions.findIdle(candidates);
     const ready: string[] = [];
@@ -140,9 +146,10 @@ export function holdOtherSpaces(
 
   const wakeUsedSpaces = (): void => {
     // A removed space is not opened, but only leaves the list.
-    const existing = others();
+    const existing = knownSpaces(state);
     const used = inPhase("sleeping", "waiting").filter((space) => !isUnused(state, space) || !existing.includes(space));
     open(used, true).catch(warn);
+    updateDaemons();
   };
 
   const watchUses = (): void => {
@@ -160,7 +167,7 @@ export function holdOtherSpaces(
   recordUse(state, own);
   rmSync(asleepFile(own), { force: true });
   unmarkClosed(state, own);
-  for (const space of others()) {
+  for (const space of knownSpaces(state).filter((name) => name !== own)) {
     // A space without a recorded use, such as a restored one, counts as unused from now.
     if (lastUsedAt(state, space) === undefined) recordUse(state, space);
     const sleeps = existsSync(asleepFile(space)) && isUnused(state, space) && maySleep(state, space);

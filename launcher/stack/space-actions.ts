@@ -18,7 +18,7 @@ const CLOSE_TIMEOUT_MS = 30_000;
 const OPEN_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
 
-export function spaceActions(options: Options, server: string, recorder: Recorder): SpaceActions {
+export function spaceActions(options: Options, server: string, recorder: Recorder): Omit<SpaceActions, "needDaemons"> {
   const { state, signal } = options;
   /** All spaces that are being opened share one request to each daemon. */
   const requests = new Map<number, Promise<Checks>>();

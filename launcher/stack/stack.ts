@@ -30,6 +30,7 @@ import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "../processes/child.ts";
 import { type Lock, takeLock } from "./lock.ts";
 import { A2A_SERVER, startWhenPublished } from "./a2a-server.ts";
+import { daemonSleep } from "./daemon-sleep.ts";
 import { saveFileSettings } from "./file-settings.ts";
 import { daemonEnv, resolveStackSettings } from "./settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
@@ -276,7 +277,10 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   void trust.close();
   if (!isOpen) void renewUntilStopped(options);
   writeSavedSettings(state, { v: 1, port, auth, format: DATA_FORMAT, ...(isOpen && { spaces }) });
-  const openOtherSpaces = isOpen ? undefined : holdOtherSpaces(options, space, spaceActions(options, server, recorder));
+  const needDaemons = daemonSleep(options, { children, recorder, start: startDaemon });
+  const openOtherSpaces = isOpen
+    ? undefined
+    : holdOtherSpaces(options, space, { ...spaceActions(options, server, recorder), needDaemons });
   while (loading.size < daemons.length) loadNext();
   accountsReady.resolve();
   // The daemons must start together, because each waits for streams or ledger rows that another creates.

@@ -35,6 +35,7 @@
  * With the single argument `-`, each line of standard input is a command, as a JSON array of its arguments. The program
  * replies to each, and exits after the last or after a failure.
  */
+import { tryReadFile } from "../../shared/core/files.ts";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -90,7 +91,7 @@ import { recreateLostStreams, setUpStreams } from "./streams.ts";
 import { recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { readMembership, removeMember } from "./membership.ts";
 import { assertKeyFoldersNotNewer, migrateKeyFolders } from "./migrations/list.ts";
-import { knownSpaces } from "../../shared/local/state-folder.ts";
+import { knownSpaces, launcherPaths } from "../../shared/local/state-folder.ts";
 
 const MAX_PAYLOAD = 1_048_576;
 const EVICTION_WAIT_MS = 10_000;
@@ -240,7 +241,8 @@ async function clients(options: Options): Promise<object> {
     assertTrust(stateDir, name);
     return { trust: await ensureBrokerTrust(stateDir), front: ensureSpaceTrust(stateDir, name).keys.front };
   });
-  const list = (connection: Connection): Promise<string[]> => connectedClients(connection, front.publicKey);
+  const list = (connection: Connection): Promise<string[]> =>
+    connectedClients(connection, front.publicKey, tryReadFile(launcherPaths(stateDir).notifierConnection(name)));
   const actors = await withSystemConnection(required(options, "server"), trust, list, READ_ONLY_ATTEMPTS);
   return { kind: "clients", space: name, actors };
 }

@@ -224,8 +224,13 @@ export async function connectedUsers(connection: Connection, users: readonly str
 }
 
 /** Names an account's connected actors that have signed in, and the operator. Any other JWT belongs to a daemon. */
-export async function connectedClients(connection: Connection, account: string): Promise<string[]> {
+export async function connectedClients(
+  connection: Connection,
+  account: string,
+  ignoredName?: string,
+): Promise<string[]> {
   const actors = (await listConnections(connection, account)).flatMap((each) => {
+    if (ignoredName !== undefined && each.name === ignoredName) return [];
     const actor = parseDotForm(nameOf(each) ?? "")?.actor;
     return actor !== undefined && (each.jwt === undefined || actor === "operator") ? actor : [];
   });

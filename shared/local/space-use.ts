@@ -6,8 +6,8 @@ import { existsSync, statSync, writeFileSync } from "node:fs";
 import { trustPaths } from "../identity/keys/folder.ts";
 import { launcherPaths } from "./state-folder.ts";
 
-/** A weekend is not enough to put a space to sleep. */
-export const SLEEP_AFTER_MS = 3 * 86_400_000;
+/** Long enough that someone at work rarely waits for a space to wake. */
+export const SLEEP_AFTER_MS = 15 * 60_000;
 
 /** Does nothing unless `cotal up` runs the space from this state directory. Throws if the file cannot be written. */
 export function recordUse(state: string, space: string): void {

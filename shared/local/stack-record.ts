@@ -47,6 +47,8 @@ export const StackRecord = z.looseObject({
   /** The spaces that the daemons have closed, and those that they do not all serve yet (`launcher/stack/sleep.ts`). */
   sleeping: z.array(z.string()).optional(),
   opening: z.array(z.string()).optional(),
+  /** True while the `daemons` are stopped because every space sleeps (`launcher/stack/daemon-sleep.ts`). */
+  daemonsSleep: z.boolean().optional(),
   children: z.array(ChildRecord),
 });
 export type StackRecord = z.infer<typeof StackRecord>;

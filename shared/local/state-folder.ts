@@ -54,6 +54,8 @@ export function launcherPaths(state: string) {
     published: (space: string) => join(state, "run", `published-${space}`),
     /** Its time is that of the space's last use (`space-use.ts`). */
     used: (space: string) => join(state, "run", `used-${space}`),
+    /** Has the name of the notifier's latest connection to a space, which does not keep that awake. */
+    notifierConnection: (space: string) => join(state, "spaces", space, "notifier-connection"),
     /** Exists while a space sleeps (`launcher/stack/sleep.ts`). */
     asleep: (space: string) => join(state, "spaces", space, "asleep"),
     logs: join(state, "logs"),

@@ -1,6 +1,8 @@
 /** Wakes a local space from another process, before a command or a program uses it. */
+import { writeFileSync } from "node:fs";
 import { retry } from "../core/async/retry.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
+import { unlessFailing } from "../core/files.ts";
 import { assertNotBeingRemoved } from "../identity/keys/folder.ts";
 import { recordUse } from "./space-use.ts";
 import { launcherPaths } from "./state-folder.ts";
@@ -16,6 +18,13 @@ let isBackgroundProcess = false;
 /** For the notifier, whose polling must neither wake a space nor keep it awake. */
 export function neverWakeSpaces(): void {
   isBackgroundProcess = true;
+}
+
+/** Call it before connecting. The name is random, so no other connection has it. */
+export function noteConnection({ state, space }: SpaceLocation, name: string | undefined): void {
+  // After a failure, the connection keeps the space awake.
+  if (isBackgroundProcess && name !== undefined)
+    unlessFailing(() => writeFileSync(launcherPaths(state).notifierConnection(space), name, { mode: 0o600 }));
 }
 
 /** False while the running launcher has closed the space or is still opening it. */

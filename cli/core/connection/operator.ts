@@ -33,6 +33,7 @@ import { knownSpaces } from "../../../shared/local/state-folder.ts";
 import { addSpaceAdvice } from "../../../shared/core/keys/deployment.ts";
 import { notRunningError, wakeTarget, withConnectAdvice } from "./connect.ts";
 import { readFullRoster } from "../../messaging/roster.ts";
+import { noteConnection } from "../../../shared/local/wake.ts";
 import type { Target } from "./target.ts";
 import type {
   AuthCommand,
@@ -115,6 +116,7 @@ export async function connectAs(
   await wakeTarget(target);
   const reconnect = { kind: "bounded", attempts: 3 } as const;
   const identity = await openIdentity({ credentials, space: target.space }, randomBytes, { reconnect });
+  noteConnection(target, identity.connectionName);
   const connection = await withConnectAdvice(
     target,
     () =>

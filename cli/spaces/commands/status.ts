@@ -68,7 +68,7 @@ async function probeDelivery(state: string, launcher: StackStatus): Promise<Live
 
 function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | undefined): Item {
   if (launcher.kind === "none") return { kind: "status", running: false, state };
-  const { server, port, space, auth, phase, startedAt, brokerVersion, standby } = launcher.record;
+  const { server, port, space, auth, phase, startedAt, brokerVersion, standby, daemonsSleep } = launcher.record;
   const details = { state, server, port, space, auth, startedAt, brokerVersion };
   if (launcher.kind === "crashed") {
     const orphans = launcher.left.map(({ name, process }) => ({ name, pid: process.pid }));
@@ -80,6 +80,7 @@ function toJson(state: string, launcher: StackStatus, delivery: LivenessGrade | 
   const notServed = {
     ...(sleeping.length > 0 && { sleeping: sleeping.filter((name) => known.includes(name)) }),
     ...(opening.length > 0 && { opening }),
+    ...(daemonsSleep === true && { daemonsSleep }),
   };
   const parts = launcher.children;
   return { kind: "status", running: true, phase, ...details, parts, standby, ...notServed, ...liveness };
@@ -112,6 +113,9 @@ function toLines(out: Output, state: string, launcher: StackStatus, delivery: Li
     pid === 0 ? "" : `process ${pid}`,
     restarts === 0 ? "" : `restarts ${restarts}`,
   ]);
+  const { daemons = [], daemonsSleep } = launcher.record;
+  if (daemonsSleep === true)
+    for (const name of daemons) processes.push([name, "sleeping", "starts when a space is used"]);
   for (const name of launcher.record.standby ?? []) processes.push([name, "standby", "starts when it is first used"]);
   const liveness = delivery === undefined ? [] : ["", `Message delivery: ${DELIVERY_TEXT[delivery.responder]}`];
   return [...summary, "", ...table(processes), ...launcher.children.flatMap(failingCheckLines), ...liveness];

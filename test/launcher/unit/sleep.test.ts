@@ -50,6 +50,7 @@ function startLauncher(findIdle: SpaceActions["findIdle"] = async (spaces) => [.
     examined: [] as string[],
     updated: [] as string[],
     listening: new Set<string>(),
+    areDaemonsNeeded: true,
     record: undefined as OtherSpaces | undefined,
   };
   const becomeReady = holdOtherSpaces({ state, report: () => undefined, signal: stopping.signal }, "main", {
@@ -61,6 +62,7 @@ function startLauncher(findIdle: SpaceActions["findIdle"] = async (spaces) => [.
     listenForClients: async (space) => void seen.listening.add(space),
     stopListening: (space) => void seen.listening.delete(space),
     publish: (spaces) => (seen.record = spaces),
+    needDaemons: (areNeeded) => (seen.areDaemonsNeeded = areNeeded),
   });
   const expectSleeping = async (...sleeping: string[]): Promise<void> => {
     void becomeReady();
@@ -112,6 +114,18 @@ test("the launcher stops listening for the clients of a space that has woken, or
   rmSync(trustPaths(state).spaceTrust("removed"), { recursive: true });
   recordUse(state, "used");
   await expect.poll(() => [...seen.listening]).toEqual(["sleeping"]);
+});
+
+test("the daemons are needed unless every space sleeps, and so for a new space", async () => {
+  addUnusedSpace("lab");
+  const { seen, expectSleeping } = startLauncher();
+  await expectSleeping("lab");
+  expect(seen.areDaemonsNeeded).toBe(true);
+  addUnusedSpace("main");
+  await expect.poll(() => seen.areDaemonsNeeded, { timeout: 30_000 }).toBe(false);
+  addSpace("new");
+  recordUse(state, "new");
+  await expect.poll(() => [seen.areDaemonsNeeded, seen.record?.sleeping]).toEqual([true, ["lab", "main"]]);
 });
 
 test("a space that is used during its examination stays awake", async () => {
