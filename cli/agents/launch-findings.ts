@@ -12,6 +12,8 @@ import { oneLine } from "../core/output/text.ts";
 
 /** `folder` is where a relative `cwd` starts. A fallback is one of `personas`, or in that folder's persona directory. */
 export function checkInThisShell(personas: readonly Persona[], folder: string): LaunchFinding[] {
+  // Each listing of `process.env` calls the system once for every variable.
+  const env = { ...process.env };
   const find: FindPersona = (name) => {
     const file = join(folder, PERSONA_FOLDER, `${name}.md`);
     const isFile = ROLE_TOKEN.test(name) && existsSync(file);
@@ -25,7 +27,7 @@ export function checkInThisShell(personas: readonly Persona[], folder: string): 
       checkPersona(
         persona,
         () => resolve(folder, persona.cwd ?? "."),
-        { env: process.env },
+        { env },
         { name: persona.name, source: "file", find },
       ).findings,
     ]),

@@ -1,5 +1,16 @@
 /** Parses the YAML of persona and team files, and reports problems with their file, line and field. */
-import { type Document, Lexer, LineCounter, isMap, isNode, isScalar, isSeq, parseDocument, visit } from "yaml";
+import {
+  type Document,
+  Lexer,
+  LineCounter,
+  YAMLParseError,
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  parseDocument,
+  visit,
+} from "yaml";
 import { z } from "zod";
 import { type CotalError, badRequest, toCotalError } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
@@ -79,13 +90,38 @@ function parseSyntax(text: string, file: string, lines: LineCounter): Document {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   try {
-    return parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
+    const options = {
+      lineCounter: lines,
+      merge: true,
+      prettyErrors: false,
+      logLevel: "error",
+      uniqueKeys: false,
+    } as const;
+    const document = parseDocument(text, options);
+    if (document.errors.length === 0) checkUniqueKeys(document);
+    return document;
   } catch (thrown) {
     if (thrown instanceof RangeError) throw nestedTooDeeply(file);
     throw thrown;
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
   }
+}
+
+/** The library's own check compares each key with all earlier ones, which takes seconds for a large team. */
+function checkUniqueKeys(document: Document): void {
+  visit(document, {
+    Map: (_, { items }) => {
+      const seen = new Set<unknown>();
+      for (const { key } of items) {
+        if (!isScalar(key)) continue;
+        const [start = 0, end = 0] = key.range ?? [];
+        if (seen.has(key.value))
+          document.errors.push(new YAMLParseError([start, end], "DUPLICATE_KEY", "Map keys must be unique"));
+        seen.add(key.value);
+      }
+    },
+  });
 }
 
 /** Converts the document to plain data. Numbers and booleans keep their source text, so `4.10` is not read as 4.1. */

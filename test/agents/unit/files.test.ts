@@ -94,6 +94,15 @@ describe("persona files", () => {
     );
   });
 
+  test("a field that is given twice is refused with its line, also in a nested map", () => {
+    expect(refusal(() => persona("model: a\nrole: b\nmodel: c")).message).toMatch(
+      /:5: invalid YAML: Map keys must be unique/,
+    );
+    expect(refusal(() => persona("launchOptions:\n  a: b\n  a: c")).message).toMatch(
+      /:5: invalid YAML: Map keys must be unique/,
+    );
+  });
+
   test("deep nesting and expanding aliases are rejected", () => {
     const aliases = Array.from({ length: 20 }, (_, n) => `a${n + 1}: &a${n + 1} [*a${n}, *a${n}, *a${n}]`);
     expect(refusal(() => persona(`a0: &a0 [x]\n${aliases.join("\n")}`)).code).toBe("bad-request");
