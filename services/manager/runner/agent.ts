@@ -46,6 +46,8 @@ import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
+/** After a change to the space's accounts, an idle agent gets no message for about this long. */
+const IDLE_PULL_MS = 10_000;
 
 /** `child` is the agent's program, unless that runs in a terminal or on its own. */
 export async function driveAgent(
@@ -186,7 +188,7 @@ async function openModelDriver(
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */
 async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
   const options = managedAgent(join(runner.dir, AgentFile.Access));
-  const limits = { roleHeld: heldRoleRequests(runner) };
+  const limits = { roleHeld: heldRoleRequests(runner), idlePullExpiresMs: IDLE_PULL_MS };
   const launch = { id: randomUUID(), directory: join(runner.dir, AgentFile.Holds) };
   const session = await connect({ ...options, limits, launch, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);

@@ -18,6 +18,8 @@ export type Limits = {
   readonly pulls: number;
   /** Expiry of a pull request. A lost pull is detected two seconds after it expires. */
   readonly pullExpiresMs: number;
+  /** A longer expiry, for when nothing has arrived for ten seconds. It is not used in a cluster. A managed agent has 10 seconds. */
+  readonly idlePullExpiresMs: number;
   /** The ack wait that the session assumes for its consumers (§8). It does not change the broker's setting. */
   readonly ackWaitMs: number;
   /** Maximum buffered live channel messages. When the buffer is full, the oldest are dropped. */
@@ -43,6 +45,7 @@ export const DEFAULT_LIMITS: Limits = {
   roleHeld: 1,
   pulls: 48,
   pullExpiresMs: 2000,
+  idlePullExpiresMs: 0,
   ackWaitMs: 60_000,
   liveCapacity: 10_000,
   readTimeoutMs: 5000,

@@ -121,6 +121,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       capacity: isRoleQueue ? () => roleHeld : limits.held,
       maxOutstanding: isRoleQueue ? limits.roleHeld : limits.pulls,
       expiresMs: limits.pullExpiresMs,
+      idleExpiresMs: limits.idlePullExpiresMs > limits.pullExpiresMs ? limits.idlePullExpiresMs : undefined,
       ackWaitMs: limits.ackWaitMs,
       ...(isRoleQueue && taker !== undefined ? { requiresTake: taker } : {}),
       deliver: (item, hold) => {

@@ -49,6 +49,8 @@ export type DurableOptions = {
   /** Maximum number of pulls in flight. Each asks for one message and expires after `expiresMs`. */
   readonly maxOutstanding: number;
   readonly expiresMs: number;
+  /** The expiry of pulls while nothing arrives. */
+  readonly idleExpiresMs?: number | undefined;
   readonly ackWaitMs: number;
   /** The keys of handled messages, by which duplicates are recognised. */
   readonly seen: Seen;
@@ -81,14 +83,11 @@ export function createDurableReader(options: DurableOptions): DurableReader {
   const { nc, events, seen, rail } = options;
   let stopping = false;
   let backlog = 0;
-  const { publish, pull, flush } = createAckBatcher(
-    nc,
-    {
-      subject: jsApi.next(options.stream, options.durable),
-      body: JSON.stringify({ batch: 1, expires: options.expiresMs * 1_000_000 }),
-    },
-    options.isUp,
-  );
+  const pullSubject = jsApi.next(options.stream, options.durable);
+  const pulls = { subject: pullSubject, body: pullBody(options.expiresMs) };
+  const { publish, pull, flush } = createAckBatcher(nc, pulls, options.isUp);
+  // A cluster loses a pull whenever a leader changes, and only the pull's expiry shows that.
+  const idleMs = nc.info?.cluster === undefined ? options.idleExpiresMs : undefined;
   // While disconnected, do not queue a NAK or `+WPI` for a role request: another holder may have it by the reconnect.
   const publishAck = (subject: string, body: string): void => {
     const isFinal = body === AckBody.Ack || body.startsWith(AckBody.Term);
@@ -208,6 +207,10 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     pull,
     replyPrefix: options.replyPrefix,
     expiresMs: options.expiresMs,
+    idle:
+      idleMs === undefined
+        ? undefined
+        : { expiresMs: idleMs, pull: (reply) => nc.publish(pullSubject, pullBody(idleMs), { reply }) },
     maxOutstanding: options.maxOutstanding,
     freeCapacity: () => (catchUp?.isActive() === true ? 0 : currentCapacity(options) - holds.size()),
     isUp: options.isUp,
@@ -253,6 +256,8 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
   };
 }
+
+const pullBody = (expiresMs: number): string => JSON.stringify({ batch: 1, expires: expiresMs * 1_000_000 });
 
 /** Returns the keys by which duplicates are recognised. A message without an id matches only its own redeliveries. */
 function duplicateKeysOf(delivery: Delivery, seq: number, moves: string): Identity {

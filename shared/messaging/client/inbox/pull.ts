@@ -20,6 +20,8 @@
  * 8. Pulls share a reply subject, which changes regularly. The broker keeps the route of an answered pull until its
  *    subject loses its subscriber, and scans the subjects of all routes whenever any client ends a call. An old subject
  *    is therefore given up as soon as it has no unanswered pull.
+ * 9. With `idle`, a reader to which nothing has happened for a while sends one long pull at a time, which gets a message
+ *    just as soon. A stop does not wait for it, because a single broker drops a pull whose subject has no subscriber.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
@@ -39,6 +41,8 @@ export type PullOptions = {
   /** A subject prefix within the connection's inbox. */
   readonly replyPrefix: string;
   readonly expiresMs: number;
+  /** The expiry of a long pull, and the function that sends one (invariant 9). */
+  readonly idle?: { readonly expiresMs: number; readonly pull: (reply: string) => void } | undefined;
   readonly maxOutstanding: number;
   /** How many more messages the reader can hold. */
   readonly freeCapacity: () => number;
@@ -102,6 +106,7 @@ const MISSING_AFTER_MS = 1500;
 const THROTTLE_MS = 1000;
 /** One pull is enough for messages that arrive further apart than this. More would only expire. */
 const SPARSE_MS = 250;
+const IDLE_AFTER_MS = 10_000;
 const STOP_MARGIN_MS = 100;
 const STOP_POLL_MS = 10;
 
@@ -120,6 +125,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
   let lastMessageAt = Number.NEGATIVE_INFINITY;
   let resumeTimer: NodeJS.Timeout | undefined;
   let resumeAt = 0;
+  /** Since when every pull has only expired. */
+  let quietSince: number | undefined;
+  let longPull: number | undefined;
 
   const pacer = createPacer(() => nc.flush());
   const isCatchingUp = (): boolean => options.isPaced === true && options.backlog() > PACED_BACKLOG;
@@ -161,6 +169,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
 
   /** Must run before nats.js restores its subscriptions on the next connection (invariant 6). */
   const abandonPulls = (): void => {
+    quietSince = undefined;
     closeInboxes(() => true);
     outstanding.clear();
   };
@@ -223,8 +232,11 @@ export function createPullLoop(options: PullOptions): PullLoop {
       inbox.pulls.push(pullNumber);
       inbox.unanswered += 1;
       if (isCatchingUp()) pacer.onPull(pullNumber);
-      outstanding.set(pullNumber, now() + options.expiresMs + GRACE_MS);
-      options.pull(inbox.subject);
+      const isIdle = want === 1 && now() - (quietSince ?? Infinity) >= IDLE_AFTER_MS;
+      const kind = (isIdle && options.idle) || options;
+      if (kind !== options) longPull = pullNumber;
+      outstanding.set(pullNumber, now() + kind.expiresMs + GRACE_MS);
+      kind.pull(inbox.subject);
     }
   };
   const receive = (message: Msg, pulls: number[]): void => {
@@ -234,6 +246,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
     if (oldest !== undefined) outstanding.delete(oldest);
     // Only status messages arrive on the reply subject.
     const code = message.subject.startsWith(options.replyPrefix) ? statusOf(message) : undefined;
+    quietSince = code === BrokerStatus.PullExpired ? (quietSince ?? now()) : undefined;
     if (code !== undefined) {
       onStatus(code);
     } else {
@@ -271,6 +284,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       lost += 1;
     }
     if (lost > 0 && options.isUp()) {
+      quietSince = undefined;
       // The broker may be overloaded, and still hold those pulls.
       window = 1;
       options.onLost(lost);
@@ -318,8 +332,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
       // A pull cannot be cancelled, and for a while after an unsubscribe the broker would still send it a message,
       // which we would lose. So wait until every pull has expired, but not for its 408 status, which may take another
       // second.
-      const isLive = (deadline: number): boolean => deadline - GRACE_MS + STOP_MARGIN_MS > now();
-      while (options.isUp() && [...outstanding.values()].some(isLive)) await sleep(STOP_POLL_MS);
+      const isLive = ([pull, deadline]: [number, number]): boolean =>
+        pull !== longPull && deadline - GRACE_MS + STOP_MARGIN_MS > now();
+      while (options.isUp() && [...outstanding].some(isLive)) await sleep(STOP_POLL_MS);
       clearTimeout(timer);
       await Promise.all(inboxes.splice(0).map(({ subscription }) => subscription.drain()));
     },

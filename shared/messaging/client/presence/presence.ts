@@ -9,7 +9,7 @@
  * 4. `runtime.id` is random per process and lifecycle, and reveals nothing about the host.
  */
 import { randomFillSync } from "node:crypto";
-import { waitAtMost } from "../../../core/async/wait.ts";
+import { timerDelay, waitAtMost } from "../../../core/async/wait.ts";
 import { badRequest, toCotalError } from "../../../core/contract/errors.ts";
 import { kvKey } from "../../../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../../core/contract/names.ts";
@@ -81,6 +81,12 @@ function runtimeOf(uid: string): PresenceRuntime {
   return { id, startedAt: Math.round(performance.timeOrigin), source: RUNTIME_SOURCE };
 }
 
+/** About `intervalMs`, and ending with that of a quarter of this process's sessions. Waking up costs more than a heartbeat does. */
+function sharedDelay(intervalMs: number): number {
+  const [now, stepMs] = [performance.now(), intervalMs / 4];
+  return timerDelay(Math.round((now + intervalMs) / stepMs) * stepMs - now);
+}
+
 export type PresenceOptions = {
   readonly identity: Identity;
   readonly card: CardOptions;
@@ -119,7 +125,15 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
   const beat = (): void => void write(record());
   const stop = (): void => {
     isStopped = true;
-    clearInterval(timer);
+    clearTimeout(timer);
+  };
+  const scheduleBeat = (): void => {
+    timer = setTimeout(() => {
+      scheduleBeat();
+      // The publisher would queue these, and send them all after the reconnect, when the brokers are busiest.
+      if (options.isUp()) beat();
+      options.onHeartbeat?.();
+    }, sharedDelay(options.heartbeatMs));
   };
   return {
     record,
@@ -135,11 +149,7 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
     },
     start: () => {
       if (timer !== undefined || isStopped) return;
-      timer = setInterval(() => {
-        // The publisher would queue these, and send them all after the reconnect, when the brokers are busiest.
-        if (options.isUp()) beat();
-        options.onHeartbeat?.();
-      }, options.heartbeatMs);
+      scheduleBeat();
       beat();
     },
     offline: async (timeoutMs) => {
