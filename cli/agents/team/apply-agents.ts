@@ -9,6 +9,7 @@
 import { spawnAndWait } from "../../../shared/agents/client/slow-start.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { DEFAULT_DRAIN_MS } from "../../../shared/agents/files/team-roles.ts";
+import { startsPrograms } from "../../../shared/agents/programs/slots.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
@@ -17,9 +18,11 @@ import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { TeamContext } from "./checks.ts";
 import { installedPersona, storePersona } from "./personas.ts";
-import { type TeamChange, endsOldVersion, isServing, isStart } from "./plan.ts";
+import { type TeamChange, endsOldVersion, isServing, isStart, personaOf } from "./plan.ts";
 
 const CONCURRENT_CHANGES = 4;
+/** These start no program, and the daemons combine the reads and writes of concurrent spawns. */
+const CONCURRENT_MODEL_STARTS = 16;
 const TEST_REQUEST_MS = 120_000;
 const DONE = { start: "Started", replace: "Replaced", keep: "Unchanged:", stop: "Stopped", drain: "Drained" } as const;
 
@@ -49,7 +52,9 @@ export async function applyAgents(context: TeamContext, label: string, changes: 
     if (action === "stop" && running !== undefined) await agents.despawn(running, { reason: reasonOf(change) });
     if (!isStart(change)) reportChange(out, change, true);
   });
-  await mapConcurrent(others.filter(isStart), CONCURRENT_CHANGES, async (change) =>
+  const starts = others.filter(isStart);
+  const areLight = starts.every((change) => change.action === "start" && !startsPrograms(personaOf(change)));
+  await mapConcurrent(starts, areLight ? CONCURRENT_MODEL_STARTS : CONCURRENT_CHANGES, async (change) =>
     reportStart(out, change, await startOrUpdate(context, label, change)),
   );
   await drain(

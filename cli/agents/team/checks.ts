@@ -10,7 +10,6 @@ import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../../share
 import { NOT_FOUND, fallbackProblem } from "../../../shared/agents/programs/fallback.ts";
 import { type LaunchFinding, groupFindings } from "../../../shared/agents/programs/launch-check.ts";
 import { slotlessCapacity, startsPrograms } from "../../../shared/agents/programs/slots.ts";
-import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Agents } from "../../../shared/sdk/agents/agents.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
@@ -24,7 +23,7 @@ import { grantedActors } from "../../messaging/recipient.ts";
 import { plural } from "../../core/output/text.ts";
 import { printLaunchFindings } from "../launch-findings.ts";
 import { isLocal, personaFolder, previewPersona, unreachableError } from "./personas.ts";
-import { type TeamChange, isStart } from "./plan.ts";
+import { type TeamChange, isStart, personaOf } from "./plan.ts";
 
 export type TeamContext = CliSessionOptions & { readonly session: Session; readonly agents: Agents };
 
@@ -47,9 +46,15 @@ export async function checkChanges(context: TeamContext, changes: readonly TeamC
   await Promise.all([checkNames(context, starts), checkPermissions(context, starts)]);
 
   const named: [string, LaunchFinding[]][] = [];
+  const withoutFindings = new Set<string>();
   // One at a time, because each check stores a copy that counts towards the owner's limits.
-  for (const change of onePerPersona(starts))
-    named.push([change.name, await askManagers(context, change, hosts.length)]);
+  for (const change of onePerPersona(starts)) {
+    const launch = launchSettingsOf(change);
+    if (withoutFindings.has(launch)) continue;
+    const found = await askManagers(context, change, hosts.length);
+    if (found.length === 0) withoutFindings.add(launch);
+    named.push([change.name, found]);
+  }
   // The managers checked each persona alone, so they could not find a fallback that is yet to be stored.
   const isPending = ({ message }: LaunchFinding): boolean =>
     changes.some(({ persona, text }) => text !== undefined && message === fallbackProblem(persona, NOT_FOUND));
@@ -58,6 +63,12 @@ export async function checkChanges(context: TeamContext, changes: readonly TeamC
   printLaunchFindings(out, [...findings.filter(({ level }) => level !== "error"), ...others]);
   if (first === undefined) return;
   throw refuse(ErrorCode.FailedPrecondition, `the manager cannot start ${first.message}`, first.next);
+}
+
+/** The same for personas that differ only in what cannot keep an agent from starting. A fallback's check uses the name. */
+function launchSettingsOf(change: TeamChange): string {
+  const { name, instructions: _, description: __, role: ___, ...settings } = personaOf(change);
+  return JSON.stringify(settings.fallback === undefined ? settings : [name, settings]);
 }
 
 const onePerPersona = (changes: readonly TeamChange[]): TeamChange[] =>
@@ -105,9 +116,7 @@ async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]):
 /** A holder that drains frees its slot only after the new agents have started. */
 function checkCapacity(hosts: readonly ManagerInfo[], changes: readonly TeamChange[]): void {
   const starts = changes.filter(isStart);
-  const programs = starts.filter(({ persona, text = "" }) =>
-    startsPrograms(parsePersona(text, `${persona}.md`).persona),
-  );
+  const programs = starts.filter((change) => startsPrograms(personaOf(change)));
   const freed = (id: string): number =>
     changes.filter(({ action, running }) => ["stop", "replace"].includes(action) && running?.manager === id).length;
   const free = hosts.reduce((sum, host) => sum + Math.max(0, host.capacity - host.agents + freed(host.instanceId)), 0);
@@ -155,8 +164,8 @@ async function checkPermissions(context: TeamContext, starts: readonly TeamChang
   const { target, credentials, session } = context;
   const grant =
     credentials.kind === "user" ? (await exchangeOnce(target, credentials.actor)).grant : mintedGrant(credentials);
-  for (const { name, persona: file, text = "" } of starts) {
-    const { persona } = parsePersona(text, `${file}.md`);
+  for (const change of starts) {
+    const [{ name }, persona] = [change, personaOf(change)];
     const wanted = { ...persona, capabilities: grantedCapabilities(persona.capabilities ?? []) };
     const isOwn = persona.owner === undefined || persona.owner === session.me.principal.owner;
     const excess = isOwn ? excessOf(grant, wanted) : "its persona is reserved for another owner";

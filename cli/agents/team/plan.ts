@@ -5,7 +5,7 @@
  */
 import { realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import { DEFAULT_DRAIN_MS, type TeamRole } from "../../../shared/agents/files/team-roles.ts";
 import { personaVersion } from "../../../shared/agents/client/agents.ts";
@@ -38,6 +38,12 @@ const MAX_LABEL_LENGTH = 256;
 const FORMER_ROLE: TeamRole = { holders: 0, drainMs: DEFAULT_DRAIN_MS };
 
 export const isStart = ({ action }: TeamChange): boolean => action === "start" || action === "replace";
+
+const parsedPersonas = new WeakMap<TeamChange, Persona>();
+
+/** The persona of a start, as the manager will read it. */
+export const personaOf = (change: TeamChange): Persona =>
+  parsedPersonas.getOrInsertComputed(change, ({ persona, text = "" }) => parsePersona(text, `${persona}.md`).persona);
 
 export const nameLabel = (name: string): string => `team ${name}`;
 

@@ -1,9 +1,10 @@
 /**
  * Finds personas: first in the manager's files, then among those that the owner has defined with `persona-set`. Files
- * are read at each use.
+ * are read at each use, and parsed when they have changed.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { LRUCache } from "lru-cache";
 import { DO_COPY, CANDIDATE_PREFIX } from "../../../shared/agents/contract/persona-label.ts";
 import { MAX_PERSONA_BYTES, type ParsedPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { parseLenientPersona } from "../../../shared/agents/files/lenient-persona.ts";
@@ -47,6 +48,10 @@ export type CatalogHost = {
 };
 
 type Checker = CatalogHost & { readonly find: FindPersona };
+
+/** A status reads every persona, and a spawn reads its own several times. Sizes are in characters. */
+const parsed = new LRUCache<string, ParsedPersona>({ maxSize: 2_000_000 });
+const PARSED_OVERHEAD = 1000;
 
 const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 
@@ -127,8 +132,12 @@ function filesIn(directory: string, parse: Parser): Entry[] {
 
 function load({ source, file, read, parse }: Entry): LoadedPersona {
   const text = read();
-  const { persona, warnings } = parse(text, file);
-  return { source, version: digestOf(text), persona, warnings: [...warnings] };
+  const version = digestOf(text);
+  const key = `${source} ${version} ${file}`;
+  const found = parsed.get(key) ?? parse(text, file);
+  parsed.set(key, found, { size: text.length + PARSED_OVERHEAD });
+  const { persona, warnings } = structuredClone(found);
+  return { source, version, persona, warnings: [...warnings] };
 }
 
 /** Returns `undefined` if the persona is reserved for another owner. With `host`, checks whether it can start. */
