@@ -116,7 +116,7 @@ services:
       # `trust` writes this into the broker's configuration. It is repeated here so that a change restarts the broker.
       COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-always}
       NATS_MAX_FILE_STORE: ${COTAL_BROKER_DISK:-20GB}
-      GOMEMLIMIT: ${COTAL_BROKER_GOMEMLIMIT:-900MiB}
+      GOMEMLIMIT: ${COTAL_BROKER_GOMEMLIMIT:-3600MiB}
     networks: [plane, outside, agents]
     ports: ["${COTAL_BROKER_PUBLISH:-127.0.0.1:4222}:4222"]
     volumes:
@@ -133,7 +133,7 @@ services:
       timeout: 5s
       start_period: 60s
       start_interval: 1s
-    deploy: { resources: { limits: { cpus: "${COTAL_BROKER_CPUS:-2}", memory: "${COTAL_BROKER_MEMORY:-1g}" } } }
+    deploy: { resources: { limits: { cpus: "${COTAL_BROKER_CPUS:-2}", memory: "${COTAL_BROKER_MEMORY:-4g}" } } }
 
   spaces:
     <<: [*image, *tight]

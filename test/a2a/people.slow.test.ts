@@ -22,7 +22,7 @@ let audience: string;
 
 beforeAll(async () => {
   // As under Compose, so that a run with COTAL_TEST_PEOPLE=3000 shows whether they fit there.
-  vi.stubEnv("GOGC", "100").stubEnv("GOMEMLIMIT", "900MiB");
+  vi.stubEnv("GOGC", "100").stubEnv("GOMEMLIMIT", "3600MiB");
   const getResourceServerInfo = () => ({ scope: "ask", accessTokenFormat: "jwt" });
   const features = { resourceIndicators: { enabled: true, getResourceServerInfo } };
   [space, provider] = await Promise.all([

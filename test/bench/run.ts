@@ -56,6 +56,7 @@ import { history } from "./tickets/history.ts";
 import { interfaces } from "./rivals/interfaces.ts";
 import { rivals } from "./rivals/rivals.ts";
 import { slowDisk } from "./rivals/slow-disk.ts";
+import { ticketSizes } from "./tickets/sizes.ts";
 import { sync } from "./tickets/sync.ts";
 import { ticket } from "./tickets/ticket.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
@@ -138,6 +139,7 @@ const FROM_CHECKOUT: Benches = {
   serving,
   files,
   storage,
+  "ticket-sizes": ticketSizes,
   "storage-run": storageRun,
   "storage-heap": storageHeap,
   spaces: manySpaces,

@@ -222,7 +222,7 @@ test("a full store refuses new rounds, and the age limit of direct messages make
       position: 0,
       index: 0,
       nextIndex: 1,
-      steps: input("x".repeat(230_000)),
+      steps: input("x".repeat(242_000)),
     };
     await writer.create("CONV_main", roundSubject("main", place), encodeJson(row));
   }

@@ -51,7 +51,7 @@ broker:
   # Keep this below `storage`.
   maxFileStore: 20GB
   # Keep this below the memory limit.
-  goMemoryLimit: 900MiB
+  goMemoryLimit: 3600MiB
   # With `1s`, brokers are faster, but a power cut can lose what they have confirmed.
   sync: always
   # How often a broker pings its clients, such as 4s. The default is two minutes.
@@ -63,7 +63,7 @@ broker:
   # A Secret of type kubernetes.io/tls, for client connections.
   tlsSecret: ""
   service: { type: ClusterIP, annotations: {} }
-  resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 1Gi } }
+  resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 4Gi } }
 
 trust:
   storage: 1Gi

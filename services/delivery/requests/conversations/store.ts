@@ -31,7 +31,7 @@ import {
 } from "../../../../shared/requests/conversation-rows.ts";
 
 /** The broker keeps each round's subject in memory, so many small rounds must reach the limit too. */
-const ROUND_BYTES = 16 * 1024;
+export const ROUND_BYTES = 4 * 1024;
 const REMEMBERED_ROUNDS = 10_000;
 
 export type Round = { readonly subject: string; readonly entries: number };
