@@ -16,7 +16,7 @@ import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { isOverridden, overrideFlag } from "./repeats.ts";
-import { type RunWithJournal, promptedAgents, stoppedBy } from "./stopped-agents.ts";
+import { type RunWithJournal, isRetired, mayNeed, promptedAgents, stoppedBy } from "./stopped-agents.ts";
 
 const MAX_LISTED = 10;
 
@@ -27,6 +27,7 @@ type Fork = {
   readonly step: string;
   readonly copied: readonly JournalEntry[];
   readonly adopted: ForkPlan["adopted"];
+  readonly hasOtherProgram: boolean;
   readonly overrides: readonly string[];
 };
 type Hazard = { readonly key: string; readonly message: string; readonly advice: string };
@@ -119,21 +120,23 @@ async function relativesOf(host: HostContext, row: RunRow): Promise<RunWithJourn
 
 async function stoppedAgents(
   host: HostContext,
-  { copied, adopted }: Fork,
+  { row, copied, adopted, hasOtherProgram }: Fork,
   family: readonly RunWithJournal[],
   reuse: Reuse,
 ): Promise<Hazard[]> {
-  const prompted = promptedAgents(family, reuse.copied);
+  const prompted = hasOtherProgram ? "unknown" : promptedAgents(family, reuse.copied);
   const spawns = copied.filter(({ kind, result }) => kind === "spawn" && adopted.some((handle) => handle === result));
   const hazards = new Map<string, Hazard>();
-  for (const run of family) {
-    for (const spawn of await stoppedBy(host, run, spawns, prompted)) {
-      const key = keyOf(spawn);
-      const step = spawn.name || key;
-      const message = `the fork would continue with the agent of the step ${step}, but run ${run.row.runId} has stopped it`;
-      hazards.set(key, { key, message, advice: `fork at or before the step ${step} to get a new agent` });
-    }
-  }
+  const add = (spawn: JournalEntry, reason: string): void => {
+    const key = keyOf(spawn);
+    const step = spawn.name || key;
+    const message = `the fork would continue with the agent of the step ${step}, but ${reason}`;
+    hazards.set(key, { key, message, advice: `fork at or before the step ${step} to get a new agent` });
+  };
+  for (const spawn of spawns)
+    if (mayNeed(row, spawn, prompted) && (await isRetired(host, row, spawn))) add(spawn, "that agent has ended");
+  for (const run of family)
+    for (const spawn of await stoppedBy(host, run, spawns, prompted)) add(spawn, `run ${run.row.runId} has stopped it`);
   return [...hazards.values()];
 }
 

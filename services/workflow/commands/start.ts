@@ -194,7 +194,8 @@ export async function forkRun(
   const journal = async (runId: string): Promise<readonly JournalEntry[]> => {
     const program = host.compile(parent.source, row.name, parent.pins.languageVersion);
     const { journal: copied, adopted } = await planFork(program, parent, step, runId);
-    await assertSafeFork(host, { row, journal: parent.journal, step, copied, adopted, overrides });
+    const hasOtherProgram = source !== parent.source;
+    await assertSafeFork(host, { row, journal: parent.journal, step, copied, adopted, hasOtherProgram, overrides });
     return copied;
   };
   const inherited = await inheritedPosts(host.store, row);

@@ -1,11 +1,14 @@
-/** Finds the agents that a fork would continue with, although a run has already stopped them. */
+/** Finds the agents that a fork would continue with, although they have already stopped. */
 import { isObject } from "../../../shared/core/contract/json.ts";
+import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type JournalEntry, describeSteps, foldJournal } from "../../../shared/workflows/language/index.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readRunState } from "../store/programs.ts";
 
 export type RunWithJournal = { readonly row: RunRow; readonly journal: readonly JournalEntry[] };
+/** Agents' names. They are unknown for a fork with another program. */
+type Prompted = ReadonlySet<unknown> | "unknown";
 
 const field = (value: unknown, name: string): unknown => (isObject(value) ? value[name] : undefined);
 
@@ -16,15 +19,22 @@ export function promptedAgents(runs: readonly RunWithJournal[], reused: Readonly
   return new Set(prompts.map(({ external }) => field(external, "agent")));
 }
 
-/**
- * Returns those of the `spawn` steps whose agent this run has despawned, with a step or by ending. A run that completed
- * shows what the rest of its program needs, so its end counts only for an agent that is among the `prompted`.
- */
+/** A run that completed shows what the rest of its program needs: only the agents that are among the `prompted`. */
+export const mayNeed = ({ end }: RunRow, spawn: JournalEntry, prompted: Prompted): boolean =>
+  end?.state !== "completed" || prompted === "unknown" || prompted.has(field(spawn.external, "name"));
+
+/** Whether its identity has been retired, as when a person despawns it or its manager stops keeping it. */
+export async function isRetired({ store }: HostContext, { startedBy }: RunRow, spawn: JournalEntry): Promise<boolean> {
+  const agent = { owner: startedBy.split(".")[0] ?? "", actor: String(field(spawn.external, "name")) };
+  return (await store.acl.list(ledgerKey.acl(agent, "*"), AclRow)).length === 0;
+}
+
+/** Returns those of the `spawn` steps whose agent this run has despawned, with a step or by ending. */
 export async function stoppedBy(
   host: HostContext,
   { row, journal }: RunWithJournal,
   spawns: readonly JournalEntry[],
-  prompted: ReadonlySet<unknown>,
+  prompted: Prompted,
 ): Promise<JournalEntry[]> {
   const steps = [...foldJournal(journal).values()].filter(({ status }) => status === "ok");
   const shared = spawns.filter((spawn) => steps.some(({ requestId }) => requestId === spawn.requestId));
@@ -34,7 +44,7 @@ export async function stoppedBy(
   for (const spawn of shared) {
     // The program knows an agent by its first id, also if an earlier fork spawned it again.
     const id = field(spawn.inherited?.result ?? spawn.result, "agent");
-    const mayBeNeeded = row.end?.state !== "completed" || prompted.has(field(spawn.external, "name"));
+    const mayBeNeeded = mayNeed(row, spawn, prompted);
     if (despawned.includes(id) || (mayBeNeeded && (await hasEndedWith(host, row, spawn)))) stopped.push(spawn);
   }
   return stopped;
