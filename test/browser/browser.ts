@@ -7,14 +7,15 @@ import { longOnly } from "../support/harness/long-only.ts";
 
 const WAIT_MS = 60_000;
 
-export function launchBrowser(): Promise<Browser> {
+/** With `tlsHost`, it reaches that address too, and accepts a test's certificates. */
+export function launchBrowser(tlsHost?: string): Promise<Browser> {
   const onPath = (process.env["PATH"] ?? "").split(delimiter).map((directory) => join(directory, "chromium"));
   const executablePath = process.env["CHROMIUM_BIN"] ?? onPath.find((path) => existsSync(path));
   if (executablePath === undefined) throw new Error("the browser tests need chromium on PATH, or CHROMIUM_BIN");
-  // The last flag stops Chromium from contacting other hosts.
+  const onlyOwnHosts = `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1${tlsHost ? `, EXCLUDE ${tlsHost}` : ""}`;
   return chromium.launch({
     executablePath,
-    args: ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+    args: ["--disable-gpu", "--disable-quic", onlyOwnHosts, ...(tlsHost ? ["--ignore-certificate-errors"] : [])],
   });
 }
 

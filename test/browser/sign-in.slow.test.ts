@@ -1,5 +1,4 @@
 /** Sign-in to a shared console, with a real identity provider. */
-import type { Page } from "playwright-core";
 import { expect, test } from "vitest";
 import { loadAssets } from "../../console/server/assets.ts";
 import { consoleConfig } from "../../console/server/config.ts";
@@ -11,6 +10,7 @@ import { NATIVE_CLIENT } from "../support/identity/native-client.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { startSpace } from "../support/spaces/space.ts";
 import { click, expectText, launchBrowser, openPage } from "./browser.ts";
+import { expectProviderSignIn } from "./cases/provider-sign-in.ts";
 
 async function stop(part: { stop: () => Promise<unknown> }): Promise<void> {
   await part.stop();
@@ -50,35 +50,11 @@ async function openSharedConsole(cleanup: AsyncDisposableStack, idp: IdentityPro
   return { page, url };
 }
 
-async function signInAt(page: Page, login: string): Promise<void> {
-  await page.locator("input[name=login]").fill(login);
-  await page.locator("input[name=password]").fill("any");
-  await click(page, "Sign-in");
-  await click(page, "Continue");
-}
-
 test("a person who cancels at the provider stays out, and one who signs in on its pages returns to the same view", async () => {
   await using cleanup = new AsyncDisposableStack();
   const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT] }), stop);
   const { page } = await openSharedConsole(cleanup, idp);
-  const openProvider = async (): Promise<void> => {
-    await page.goto("/health");
-    await page.getByRole("link", { name: "Sign in with your identity provider" }).click();
-    await page.waitForURL(`${idp.issuer}/interaction/*`);
-  };
-
-  await openProvider();
-  await page.getByRole("link", { name: "Cancel" }).click();
-  await expectText(page, "body", "Cannot sign in");
-  expect(idp.granted).toEqual([]);
-
-  await openProvider();
-  await signInAt(page, "dana");
-  await expectText(page, ".account", "Acting as cli");
-  await expectText(page, "h1", "Health");
-  await expectText(page, ".header", "Limited to your own permissions");
-  expect(idp.granted).toEqual(["authorization_code"]);
-  expect(await page.getByRole("link", { name: "Requests" }).count()).toBe(0);
+  await expectProviderSignIn(page, idp);
 });
 
 test("a person signs in at the identity provider, has an expired token renewed, and signs out", async () => {

@@ -15,10 +15,14 @@ import { editFile } from "./versions.ts";
 
 export const PATIENT = { timeout: 240_000, interval: 2000 };
 
-/** Starts Gitea on this machine's address on Docker's bridge, which is the same for the test and for the containers. */
-export async function startForge() {
+/** This machine's address on Docker's bridge, which is the same for the test and for the containers. */
+export async function bridgeAddress(): Promise<string> {
   const { stdout: subnet } = await execa`docker network inspect bridge -f ${"{{(index .IPAM.Config 0).Subnet}}"}`;
-  const host = subnet.replace(/0\/\d+$/, "1");
+  return subnet.replace(/0\/\d+$/, "1");
+}
+
+export async function startForge() {
+  const host = await bridgeAddress();
   const gitea = await startGitea("", host);
   onTestFinished(gitea.stop);
   return { host, gitea, ...(await createTeam(gitea)) };

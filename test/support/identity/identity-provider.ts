@@ -6,7 +6,9 @@
  */
 import { generateKeyPairSync, type webcrypto } from "node:crypto";
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
+import { createServer as createTlsServer } from "node:https";
 import Provider from "oidc-provider";
+import type { Certificate } from "../http/certificates.ts";
 import { followPages } from "./browsing.ts";
 
 export type ProviderOptions = {
@@ -20,6 +22,8 @@ export type ProviderOptions = {
   readonly life?: number;
   /** Ids of public (CLI) clients. */
   readonly native?: readonly string[];
+  /** Serves HTTPS at this address, instead of HTTP on loopback. */
+  readonly tls?: Certificate & { readonly host: string };
   /** Configuration overrides. */
   readonly features?: Readonly<Record<string, unknown>>;
 };
@@ -61,11 +65,12 @@ export async function startIdentityProvider(options: ProviderOptions = {}): Prom
   const keys = options.keys ?? [newSigningJwk(`k-${algorithm}`, algorithm)];
   let keyRequests = 0;
   let handle: ReturnType<Provider["callback"]> = (_, response) => void response.end();
-  const server = createServer((request, response) => {
+  const server = options.tls === undefined ? createServer() : createTlsServer(options.tls);
+  server.on("request", (request, response) => {
     if (request.url === "/jwks") keyRequests += 1;
     if (made.intercept?.(request, response) !== true) handle(request, response);
   });
-  const issuer = await listen(server);
+  const issuer = await listen(server, options.tls?.host);
   const provider = quietly(
     () =>
       new Provider(issuer, {
@@ -166,12 +171,14 @@ function quietly<T>(make: () => T): T {
   }
 }
 
-function listen(server: Server): Promise<string> {
+function listen(server: Server, tlsHost: string | undefined): Promise<string> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
-    server.listen(0, "127.0.0.1", () => {
+    server.listen(0, tlsHost ?? "127.0.0.1", () => {
       const address = server.address();
-      resolve(`http://127.0.0.1:${typeof address === "object" && address !== null ? address.port : 0}`);
+      resolve(
+        `${tlsHost === undefined ? "http://127.0.0.1" : `https://${tlsHost}`}:${typeof address === "object" && address !== null ? address.port : 0}`,
+      );
     });
   });
 }
