@@ -145,11 +145,11 @@ export function readTeamFile(file: string): Team {
   if (model !== undefined) team.agent ??= "model";
   const names = Object.keys(team.agents);
   const { channelsOf, settings } = parseChannels(yaml, team, names);
-  const firstNames = new Map<string, string>();
+  const firstNames = new Map(names.toReversed().map((name) => [defaultAgentName(name), name]));
   const agents = names.map((name) => {
     const path = ["agents", name];
     if (!ROLE_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
-    const first = firstNames.getOrInsert(defaultAgentName(name), name);
+    const first = firstNames.get(defaultAgentName(name));
     if (first !== name) throw yaml.error(path, `this is the same agent as ${first}, because - becomes _`, "rename one");
     return resolveAgent({ yaml, file, team, model }, name, channelsOf(name));
   });
