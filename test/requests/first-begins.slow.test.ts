@@ -43,7 +43,7 @@ const rowOf = async ({ me }: Session, id: string) =>
 test("a handler's request needs no take and no notice, but that of an inbox's reader does", async () => {
   const [sender, handler, reader] = [await actor(), await slowHolder("handled"), await actor("read")];
   const notices: InboxItem[] = [];
-  sender.onItem((item) => void (item.kind === "dm" && item.notice && notices.push(item)));
+  sender.onItem((item) => void notices.push(item));
   const begun = await sender.request({ role: "handled" }, "work");
   await expect.poll(() => handler.started, POLL).toEqual(["work"]);
   const taken = await sender.request({ role: "read" }, "work");

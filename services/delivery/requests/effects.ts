@@ -14,9 +14,8 @@ import type { RequestContext, TreeLimit } from "./context.ts";
 import { exists } from "./lifecycles.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
 import { readTree } from "./relatives.ts";
-import type { Reply } from "./replies.ts";
 import { resultOf } from "./report.ts";
-import type { Effect } from "./transition.ts";
+import type { Effect, Reply } from "./transition.ts";
 import { recordRequestSpan } from "./tracing.ts";
 
 /** Every session of the sender receives an announcement, so a larger result is left for the one that waits to read. */

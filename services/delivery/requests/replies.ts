@@ -1,10 +1,11 @@
 /** Decides whether a reply ends a request, and how. */
-import { type StoredEntry, leaderGet } from "../../../shared/core/broker/storage/leader.ts";
+import type { Reply } from "./transition.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { isBounded } from "../../../shared/core/contract/canonical.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
-import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { withLargeIntegerHint } from "../../../shared/requests/contract/answer-schema.ts";
 import { structuredAnswerIn } from "../../../shared/requests/contract/status.ts";
 import { REPLY_PART, ReplyPart } from "../../../shared/requests/contract/requests.ts";
@@ -14,13 +15,6 @@ import type { RequestContext } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
 import { takerOf } from "./position.ts";
 import { mismatchOf } from "./schema-checks.ts";
-
-export type Reply = {
-  readonly entry: StoredEntry;
-  readonly message: CotalMessage;
-  /** Set if its agent has pointed to it, and so knows that its work is over. */
-  readonly isNamedByAgent?: boolean;
-};
 
 /** An answer is nested this deep in the documents that carry it on, such as a run's journal. */
 const ENCLOSING_DEPTH = 8;

@@ -7,7 +7,7 @@ import type { RequestContext } from "./context.ts";
 import { currentLifecycle, exists, senderExists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
 import { isInRoleQueue } from "./position.ts";
-import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
+import { endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { isGivenUp } from "./state.ts";
 import { type Agent, inheritedChange } from "./transition.ts";
 import { readAncestors, readChildren } from "./relatives.ts";

@@ -5,17 +5,24 @@
  * Invariant: the end is written once. Everyone therefore gets the same result, even if an answer, a second answer, a
  * cancellation and the deadline coincide. Only an erasure replaces it.
  */
+import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
+import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { ERASED } from "../../../shared/requests/contract/erased.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
 import { type RequestEnd, type RequestRow, requesterOf } from "../../../shared/requests/rows.ts";
 import { erasedName } from "./erased-name.ts";
-import type { Reply } from "./replies.ts";
 import { hasStarted, isAnswered, isGivenUp, isSameTarget } from "./state.ts";
 
 type Change = Partial<RequestRow>;
 export type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence" | "isResumable"> & { readonly agent: string };
+export type Reply = {
+  readonly entry: StoredEntry;
+  readonly message: CotalMessage;
+  /** Set if its agent has pointed to it, and so knows that its work is over. */
+  readonly isNamedByAgent?: boolean;
+};
 export type Route = Change & { readonly route: RequestTarget };
 
 /** These change only an open request. */

@@ -58,7 +58,9 @@ async function startTeam() {
   const token = await issueToken(space, "shop");
   await space.json("agent", "publish", "support", "--role", "support", "--caller", "shop", "--rate", "1000");
   const listener = await startListener(space.state);
-  space.defer(async () => void (await listener.kill()));
+  space.defer(async () => {
+    await listener.kill();
+  });
   return clientOf(`${listener.url}/support`, token);
 }
 
