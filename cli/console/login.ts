@@ -33,20 +33,21 @@ type Services = {
   /** Only for the operator. */
   readonly report: (() => Promise<OperatorReport>) | undefined;
   readonly project: ((request: ProjectRequest) => Promise<unknown>) | undefined;
-  readonly operator?: ((request: ProjectRequest) => Promise<unknown>) | undefined;
+  readonly operator: ((request: ProjectRequest) => Promise<unknown>) | undefined;
+  readonly actsAsOperator: boolean;
 };
 
 export async function logIn(
   url: string,
   target: Target,
   credentials: Credentials,
-  { report, project, operator }: Services,
+  { report, project, operator, actsAsOperator }: Services,
 ): Promise<ConsoleLogin> {
   const request: LoginRequest = {
     credentials: await credentialsForServer(target, credentials),
     isOperator: report !== undefined,
     hasProject: project !== undefined,
-    actsAsOperator: operator !== undefined,
+    actsAsOperator,
   };
   const { key } = WithLoginKey.parse(await post(url, CliPath.Login, request));
   const valueFor = async (asked: ServerRequest): Promise<unknown> => {

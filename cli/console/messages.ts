@@ -26,11 +26,11 @@ export const LoginRequest = z.object({
     z.object({ kind: z.literal("static"), text: z.string() }),
     z.object({ kind: z.literal("open"), actor: z.string(), uid: z.string().exactOptional() }),
   ]),
-  /** Whether the command can supply an `OperatorReport`. */
+  /** Whether the command can supply an `OperatorReport`, and its parts `daemons` and `health`. */
   isOperator: z.boolean(),
   /** Whether the command answers a `ProjectRequest`. */
   hasProject: z.boolean(),
-  /** Whether the command answers a request with `asOperator`. */
+  /** Whether the command answers every other request with `asOperator` too. */
   actsAsOperator: z.boolean(),
 });
 export type LoginRequest = z.infer<typeof LoginRequest>;

@@ -49,12 +49,24 @@ const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
   },
 };
 
-export function answerAsOperator(target: Target, stopping: AbortSignal): (request: ProjectRequest) => Promise<unknown> {
+/** These are parts of the operator's report, which every console gets. */
+const REPORTS: readonly string[] = ["daemons", "health"] satisfies OperatorRequestName[];
+
+/** Unless `isLocal`, it answers only `REPORTS`. */
+export function answerAsOperator(
+  target: Target,
+  isLocal: boolean,
+  stopping: AbortSignal,
+): (request: ProjectRequest) => Promise<unknown> {
   const sharedCall = operatorCalls(target, stopping);
   const findRuns = createRunFinder(sharedCall);
   return async ({ name, args }) => {
     if (!Object.hasOwn(HANDLERS, name))
       throw notExecuted(ErrorCode.NotFound, "this cotal console is older than the console's server", "upgrade it");
+    if (!isLocal && !REPORTS.includes(name)) {
+      const next = "run cotal console without --url, or use cotal task";
+      throw notExecuted(ErrorCode.PermissionDenied, "a console at an https address cannot act as the operator", next);
+    }
     const known = name as OperatorRequestName;
     const parsed = OPERATOR_REQUESTS[known].args.parse(args);
     const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never, { target, findRuns });

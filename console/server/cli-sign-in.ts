@@ -89,9 +89,8 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
     const operator = (name: string, args: unknown): Promise<unknown> =>
       requests.ask({ id: newSecret(), name, args, asOperator: true }, name === "erase" ? ERASURE_MS : ANSWER_MS);
     const hooks = {
-      ...(isOperator && { operatorReport }),
+      ...(isOperator && { operatorReport, operator, actsAsOperator }),
       ...(hasProject && { project }),
-      ...(actsAsOperator && { operator }),
     };
     const login = await logins.open(ip, renewable(credentials, space, renew), hooks);
     const expiry = setTimeout(() => void login.session.close(), SILENCE_MS);

@@ -38,6 +38,8 @@ export type Login = {
   readonly project?: (name: string, args: unknown) => Promise<unknown>;
   /** The same for a CLI that has the operator's credential. See `api/request-admin.ts`. */
   readonly operator?: (name: string, args: unknown) => Promise<unknown>;
+  /** Whether `operator` also shows and changes requests. Otherwise it only reports on the space's health. */
+  readonly actsAsOperator?: boolean;
   readonly onSignOut?: () => void;
 };
 
@@ -70,7 +72,7 @@ export class Logins {
   async open(
     source: string,
     credentials: SessionCredentials,
-    hooks: Pick<Login, "operatorReport" | "project" | "operator" | "onSignOut">,
+    hooks: Pick<Login, "operatorReport" | "project" | "operator" | "actsAsOperator" | "onSignOut">,
   ): Promise<Login> {
     const connection = await this.#queue(source, () => {
       if (this.#open.size < MAX_LOGINS) return openSession(this.#settings, credentials);

@@ -14,6 +14,7 @@ import { clusterIdle, clusterOnline } from "./cluster/online.ts";
 import { clusterSpaces } from "./cluster/spaces.ts";
 import { clusterWorkflow } from "./cluster/workflows.ts";
 import { consoleBench } from "./space/console.ts";
+import { consoleHistory } from "./space/console-history.ts";
 import { doTask } from "./changes/do.ts";
 import { durable } from "./fanout/durable.ts";
 import { ends } from "./identity/ends.ts";
@@ -86,6 +87,7 @@ const INSTALLED: Benches = {
   "slow-disk": slowDisk,
   sync,
   history,
+  "console-history": consoleHistory,
   "service-call": serviceCall,
   callout,
   durable,

@@ -3,19 +3,12 @@ import { expect, test } from "vitest";
 import { endStandby } from "../../launcher/stack/standby.ts";
 import { expectText } from "./browser.ts";
 import { expectAccessible, page, screenshot, shareSpace, space } from "./cases/shared.ts";
+import { freeze } from "./freeze.ts";
 
 const SILENT = "[aria-label='Daemons that do not answer'] li";
 const TILES = ".tiles .card";
 
 shareSpace({}, ["serving"]);
-
-/** The launcher is frozen too, or it could replace the daemon before the page has noticed. */
-function freeze(daemon: "auth" | "delivery"): Disposable {
-  const pids = [space.pid("launcher"), space.pid(daemon)];
-  expect(Math.min(...pids)).toBeGreaterThan(0);
-  for (const pid of pids) process.kill(pid, "SIGSTOP");
-  return { [Symbol.dispose]: () => pids.toReversed().forEach((pid) => process.kill(pid, "SIGCONT")) };
-}
 
 test("a daemon that nothing has needed yet is no problem", async () => {
   await page.goto("/health");
@@ -28,7 +21,7 @@ test("a daemon that nothing has needed yet is no problem", async () => {
 test("a frozen auth service is on the first page and in Health, until it answers again", async () => {
   await expectText(page, "h2", "Nothing needs you");
   {
-    using _frozen = freeze("auth");
+    using _frozen = freeze(space, "auth");
     await expectText(page, SILENT, /^authdown.*auth service does not answer; read .*auth\.log/);
     expect(await page.locator("nav a:has(.count)").allTextContents()).toEqual(["Inbox1", "Health1"]);
     expect(await page.innerText("main")).not.toContain("Nothing needs you");
@@ -49,7 +42,7 @@ test("Health lists the daemons while the delivery service is frozen, for the ope
   await space.json("actor", "grant", "guest");
   const { page: guest } = await space.signInAs("guest");
   {
-    using _frozen = freeze("delivery");
+    using _frozen = freeze(space, "delivery");
     await expectText(page, SILENT, /^deliverydown/);
     await screenshot("frozen-delivery-inbox");
     await Promise.all([page.goto("/health"), guest.goto("/health")]);
@@ -64,4 +57,15 @@ test("Health lists the daemons while the delivery service is frozen, for the ope
     await screenshot("frozen-delivery-health");
   }
   for (const each of [page, guest]) await expectText(each, TILES, /^delivery1 registeredup$/);
+});
+
+test("another error of cotal doctor is on the first page, until it is repaired", async () => {
+  space.writePersona("broken", "agent: unknown");
+  await page.goto("/health");
+  await expectText(page, ".finding", /Personas.*broken/);
+  await page.getByRole("link", { name: "Inbox" }).click();
+  await expectText(page, "[aria-label='Errors of the space'] li", /^personaserror.*broken/);
+  expect(await page.locator("nav a:has(.count)").allTextContents()).toEqual(["Inbox1", "Health1"]);
+  space.writePersona("broken", "agent: scripted");
+  await expectText(page, "h2", "Nothing needs you");
 });

@@ -39,7 +39,7 @@ beforeAll(async () => {
 
 test("the operator finds a failed request and retries it once, and a caller's markup stays text", async () => {
   await page.getByRole("link", { name: "Requests" }).click();
-  await expectText(page, "h2", "No requests match");
+  await expectText(page, "h2", "No requests yet");
   await alice.request({ role: "nobody" }, "hello");
   await (await alice.request({ role: "triage" }, MARKUP, { thread: MARKUP })).result();
   await expectText(page, "tr", "nobody");

@@ -45,6 +45,16 @@ test("Start finds the same run after a lost reply", async () => {
   expect(await countRuns("same")).toBe(1);
 });
 
+test("Start finds the same run after a lost reply and a reload, and then starts a new one", async () => {
+  await fillStartForm("reloaded", "first");
+  await clickAndLoseReply(page, "Start", "startRun");
+  for (const count of [1, 2]) {
+    await fillStartForm("reloaded", "first");
+    expect(await startAndReadOutput()).toBe("first");
+    expect(await countRuns("reloaded")).toBe(count);
+  }
+});
+
 test("Start with another input after a lost reply names the first run, and then starts a second", async () => {
   await fillStartForm("changed", "first");
   await clickAndLoseReply(page, "Start", "startRun");
@@ -57,13 +67,12 @@ test("Start with another input after a lost reply names the first run, and then 
   expect(await countRuns("changed")).toBe(2);
 });
 
-test("Fork finds the same run after a lost reply, also in a dialog that was opened again", async () => {
+test("Fork finds the same run after a lost reply, also after a reload", async () => {
   const { runId } = await space.runs.start({ name: "forked", source: 'await sleep("1ms", { name: "nap" });' });
   await space.runs.result(runId);
   await openFork(runId, "/sleep:nap#0");
   await clickAndLoseReply(page, "Fork", "forkRun");
-  await click(page, "Close");
-  await click(page, "Fork from here");
+  await openFork(runId, "/sleep:nap#0");
   await click(page, "Fork");
   await expectText(page, ".facts", `Forked from${runId}`);
   expect(await countRuns("forked")).toBe(2);
@@ -81,6 +90,25 @@ test("a fork adopts the agent of a failed run, but not once another fork has com
   await expectText(page, "dialog [role=alert]", `the step hire, but run ${fork.runId} has stopped it`);
   const accepted = await space.runs.fork(runId, { step: "work", source: opening, overrides: ["/spawn:hire#0"] });
   expect(await space.runs.result(accepted.runId)).toMatchObject({ state: "completed" });
+});
+
+test("a fork is refused once a person has despawned its agent, or if a new program may need a completed run's", async () => {
+  const opening =
+    'const agent = await spawn("helper", { name: "hire", onFork: "adopt" }); await sleep("1ms", { name: "nap" });';
+  const failed = await space.runs.start({ source: `${opening} throw new Error("no");` });
+  await space.runs.result(failed.runId);
+  const [{ name }] = (await space.agents.list({ run: failed.runId })).agents;
+  await space.agents.despawn(name);
+  await openFork(failed.runId, "/sleep:nap#0");
+  await click(page, "Fork");
+  await expectText(page, "dialog [role=alert]", "the step hire, but that agent has ended");
+
+  const { runId } = await space.runs.start({ source: opening });
+  await space.runs.result(runId);
+  const source = `${opening} await turn(agent, { name: "work", prompt: "hello" });`;
+  await expect(space.runs.fork(runId, { step: "nap", source })).rejects.toThrow("has stopped it");
+  const same = await space.runs.fork(runId, { step: "nap" });
+  expect(await space.runs.result(same.runId)).toMatchObject({ state: "completed" });
 });
 
 test("a failing schedule is active again once its program is replaced, even if an earlier run fails later", async () => {

@@ -64,7 +64,8 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
     const login = await logIn(server.url, target, credentials, {
       report: isOperator ? () => operatorReport(target, out) : undefined,
       project: isLocal ? openProject(target, credentials) : undefined,
-      operator: isOperator && isLocal ? answerAsOperator(target, stopping.signal) : undefined,
+      operator: isOperator ? answerAsOperator(target, isLocal, stopping.signal) : undefined,
+      actsAsOperator: isOperator && isLocal,
     });
     if (options.browser && process.stdout.isTTY) openPrivately(await login.newLink());
     await serveUntilStopped(login, out);

@@ -7,7 +7,7 @@ import type { TaskInput } from "../../contract/task.ts";
 
 export function TaskAgain({ runId, program }: { runId: string; program: Result<"program"> }): VNode {
   const { task, issue, partOfPlan, earlier, attachedFiles } = program.input as TaskInput;
-  const startOnce = useStartOnce();
+  const startOnce = useStartOnce(`again ${runId}`);
   const start = (values: Values): Promise<void> =>
     startOnce((key) => call("runTaskAgain", { runId, task: values("task") ?? "", key }));
   return (

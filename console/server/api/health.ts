@@ -12,6 +12,7 @@ import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { DAEMONS, type DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { deploysDaemon } from "../../../shared/core/keys/deployment.ts";
 import { readErasureMark } from "../erasures.ts";
+import { runDoctor } from "./doctor-problems.ts";
 import { procedure } from "./procedure.ts";
 import { knownNames, loadNames } from "../../../shared/messaging/client/presence/people.ts";
 
@@ -37,7 +38,7 @@ const OWN_CHECKS: readonly OwnCheck[] = [
 ];
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session, isConnected, auth, operator, operatorReport }) => {
+  me: procedure(z.object({}), async ({ session, isConnected, auth, actsAsOperator = false, operatorReport }) => {
     const [names, erasureMark] = await Promise.all([
       auth === "user" && isConnected() ? loadNames(session) : knownNames(session),
       // The page must also open during an outage. It takes an unknown mark for a new one.
@@ -52,12 +53,12 @@ export const HEALTH = {
       auth,
       isConnected: isConnected(),
       isOperator: operatorReport !== undefined,
-      actsAsOperator: operator !== undefined,
+      actsAsOperator,
     };
   }),
-  doctor: procedure(z.object({}), async ({ session, auth, operatorReport }) => ({
-    isOperator: operatorReport !== undefined,
-    report: await (operatorReport?.() ?? ownReport(session, auth)),
+  doctor: procedure(z.object({}), async (login) => ({
+    isOperator: login.operatorReport !== undefined,
+    report: await (runDoctor(login) ?? ownReport(login.session, login.auth)),
   })),
 };
 

@@ -29,10 +29,13 @@ const callOwnState = ({ session }: Login, args: OwnStateArgs): Promise<OwnStateA
   callBuiltin(session.call, DELIVERY_CLUSTER, "own-state", args);
 
 export const OWN_STATE = {
-  ownRequests: procedure(z.object({ cursor: z.int().optional(), limit: z.int().optional() }), async (login, args) => {
-    const page = OwnRequestPage.parse(await callOwnState(login, { op: "requests", ...args }));
-    return { ...page, requests: page.requests.map(sentRequestOf) };
-  }),
+  ownRequests: procedure(
+    z.object({ cursor: z.int().optional(), recent: z.boolean().optional(), limit: z.int().optional() }),
+    async (login, args) => {
+      const page = OwnRequestPage.parse(await callOwnState(login, { op: "requests", ...args }));
+      return { ...page, requests: page.requests.map(sentRequestOf) };
+    },
+  ),
   /** Returns all marks, including those in `add`. */
   readMarks: procedure(
     z.object({ add: z.array(ReadMark).optional() }),

@@ -1,9 +1,7 @@
 /** The problems of roles, agents and publications, in the words of `cotal doctor`. Only the operator can see them. */
 import { z } from "zod";
-import { REQUESTS_CHECK, describeSubject, failedStates, findingOf } from "../../../cli/requests/doctor.ts";
+import { describeSubject, failedStates, findingOf } from "../../../cli/requests/doctor.ts";
 import type { RequestHealth, SubjectHealth } from "../../../shared/requests/contract/health.ts";
-import type { OperatorResult } from "../../../cli/console/operator-messages.ts";
-import type { Login } from "../logins.ts";
 import type { Concern } from "./inbox.ts";
 import { procedure } from "./procedure.ts";
 import { askOperator } from "./request-admin.ts";
@@ -16,18 +14,10 @@ export type RequestProblems = {
 
 export const REQUEST_PROBLEMS = {
   requestProblems: procedure(z.object({}), async (login): Promise<RequestProblems> => {
-    const { health, messages } = await checkRequests(login);
-    return health === undefined ? { concerns: [], gaps: messages } : problemsIn(health, login.operator !== undefined);
+    const { health, messages } = await askOperator("health")(login, {});
+    return health === undefined ? { concerns: [], gaps: messages } : problemsIn(health, login.actsAsOperator === true);
   }),
 };
-
-/** A command that does not act as the operator, as with an https address, has this check only in its full report. */
-async function checkRequests(login: Login): Promise<OperatorResult<"health">> {
-  if (login.operator !== undefined || login.operatorReport === undefined) return askOperator("health")(login, {});
-  const { requests: health, findings } = await login.operatorReport();
-  const messages = findings.filter(({ check }) => check === REQUESTS_CHECK).map(({ message }) => message);
-  return { health, messages: messages.length > 0 ? messages : ["requests were not checked; see Health for why"] };
-}
 
 export function problemsIn({ subjects, omitted }: RequestHealth, canListRequests: boolean): RequestProblems {
   const concerns = subjects.flatMap((subject) =>

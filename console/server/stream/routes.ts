@@ -20,6 +20,8 @@ const MAX_STREAMS_PER_LOGIN = 64;
 const WatchArgs = z.object({
   id: z.uuid(),
   topics: z.array(z.string().transform((topic) => topic as Topic)).max(MAX_TOPICS),
+  /** None of the browser's tabs is visible. */
+  isHidden: z.boolean().default(false),
 });
 
 type LoginStreams = { readonly watches: Watches; readonly listeners: Map<string, Listener> };
@@ -44,7 +46,7 @@ export function addStreamRoutes(
 
   app.post("/api/stream", async (request, reply) => {
     const login = loginOf(request);
-    const { id, topics } = WatchArgs.parse(request.body);
+    const { id, topics, isHidden } = WatchArgs.parse(request.body);
     const streams = byLogin.get(login) ?? createLoginStreams(login);
     byLogin.set(login, streams);
     if (streams.listeners.has(id)) throw notExecuted(ErrorCode.Conflict, "that stream is already open");
@@ -61,15 +63,17 @@ export function addStreamRoutes(
     if (signal.aborted) lines.destroy();
     signal.addEventListener("abort", () => lines.destroy());
     setTopics(streams, listener, topics);
+    streams.watches.setHidden(listener, isHidden);
     return sendLines(reply, lines);
   });
   app.post("/api/watch", async (request) => {
     const streams = byLogin.get(loginOf(request));
-    const { id, topics } = WatchArgs.parse(request.body);
+    const { id, topics, isHidden } = WatchArgs.parse(request.body);
     const listener = streams?.listeners.get(id);
     if (streams === undefined || listener === undefined)
       throw notExecuted(ErrorCode.NotFound, "the stream is not open", "wait for it to reconnect");
     setTopics(streams, listener, topics);
+    streams.watches.setHidden(listener, isHidden);
     return {};
   });
   return { check: (login, topics) => byLogin.get(login)?.watches.check(topics) };

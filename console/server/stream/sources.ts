@@ -13,6 +13,7 @@ import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { DAEMON_STATES } from "../api/daemons.ts";
+import { DOCTOR_PROBLEMS } from "../api/doctor-problems.ts";
 import { HEALTH } from "../api/health.ts";
 import { OWN_STATE } from "../api/own-state.ts";
 import { OUTCOMES } from "../application.ts";
@@ -50,14 +51,13 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   erasures: ({ login }) => polled(2000, () => readErasureMark(login.session)),
   request: requestSource,
   "own-requests": ownRequestsSource,
-  "read-marks": ({ login }) => polled(3000, () => OWN_STATE.readMarks(login, {})),
+  // A page that adds a mark causes a reading, so this poll is only for another sign-in's.
+  "read-marks": ({ login }) => polled(15_000, () => OWN_STATE.readMarks(login, {})),
   // A request that changes becomes the first of the list.
   "all-requests": ({ login }) =>
     polled(2000, async () => (await REQUEST_ADMIN.requestList(login, { limit: 1 })).requests),
   "request-tree": requestTreeSource,
-  // Without `operator`, each reading runs all of doctor's checks.
-  "request-problems": ({ login }) =>
-    polled(login.operator === undefined ? 30_000 : 5000, () => REQUEST_PROBLEMS.requestProblems(login, {})),
+  "request-problems": ({ login }) => polled(5000, () => REQUEST_PROBLEMS.requestProblems(login, {})),
   runs: runsSource,
   run: runSource,
   progress: progressSource,
@@ -69,6 +69,7 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   schedules: ({ login }) => polled(5000, () => runsOf(login.session).schedules()),
   daemons: ({ login }) => polled(5000, () => DAEMON_STATES.daemons(login, {})),
   "daemon-problems": ({ login }) => polled(5000, () => DAEMON_STATES.daemonProblems(login, {})),
+  "doctor-problems": ({ login }) => polled(5000, () => DOCTOR_PROBLEMS.doctorProblems(login, {})),
   health: ({ login }) => ({ ...polled(15_000, () => HEALTH.doctor(login, {})), gapMs: 5000 }),
 };
 

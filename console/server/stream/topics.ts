@@ -10,6 +10,7 @@ export type Topic =
   | "daemon-problems"
   | "daemons"
   | "direct"
+  | "doctor-problems"
   | "erasures"
   | "health"
   | "own-requests"

@@ -12,8 +12,11 @@ type Watch = { readonly listeners: Set<Listener>; readonly createSource: SourceF
 export const MAX_TOPICS = 1000;
 /** With many topics, intervals grow so that a login polls at most this often. */
 const MAX_POLLS_PER_SECOND = 50;
+/** Only the count in a hidden tab's title can be seen. */
+export const HIDDEN_POLL_MS = 15_000;
 
 export class Watches {
+  readonly #hidden = new WeakSet<Listener>();
   readonly #watches = new Map<Topic, Watch>();
   readonly #factoryOf: (topic: Topic) => SourceFactory;
 
@@ -51,6 +54,13 @@ export class Watches {
     }
   }
 
+  /** A topic is seldom polled while all of its listeners are hidden, and is read at once when one is shown. */
+  setHidden(listener: Listener, isHidden: boolean): void {
+    if (isHidden) return void this.#hidden.add(listener);
+    if (!this.#hidden.delete(listener)) return;
+    for (const { listeners, running } of this.#watches.values()) if (listeners.has(listener)) running.check();
+  }
+
   /** Reads these topics now. */
   check(topics: Iterable<string>): void {
     for (const topic of topics) this.#watches.get(topic as Topic)?.running.check();
@@ -76,7 +86,10 @@ export class Watches {
     const source = createSource(() => watcher.onEvent(), signal);
     const watcher = startWatcher(source, {
       report: (payload) => listeners.forEach((listener) => listener({ topic, payload })),
-      minIntervalMs: () => (this.#watches.size * 1000) / MAX_POLLS_PER_SECOND,
+      minIntervalMs: () =>
+        [...listeners].every((listener) => this.#hidden.has(listener))
+          ? HIDDEN_POLL_MS
+          : (this.#watches.size * 1000) / MAX_POLLS_PER_SECOND,
       signal,
     });
     return { ...watcher, stop: () => stopped.abort() };

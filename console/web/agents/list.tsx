@@ -80,7 +80,7 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
     <tr>
       <td>
         <a href={pathOf("agents", agent.name) + (agent.ended && agent.uid ? `?uid=${agent.uid}` : "")}>{agent.name}</a>{" "}
-        <small>{agent.role}</small>
+        {agent.role !== agent.name && <small>{agent.role}</small>}
         {agent.run && (
           <small class="below">
             in run <a href={pathOf("runs", agent.run)}>{agent.run}</a>
@@ -91,7 +91,10 @@ function AgentRow({ agent, activity }: { agent: AgentInfo; activity: VNode | str
         <AgentBadges agent={agent} />
       </td>
       <td class="wide">{explainState(agent) ?? activity}</td>
-      <td>{agent.sandbox === undefined ? agent.agent : `${agent.agent} (sandboxed)`}</td>
+      <td>
+        {agent.sandbox === undefined ? agent.agent : `${agent.agent} (sandboxed)`}
+        {agent.model && <small class="below">{agent.model}</small>}
+      </td>
       <td>{agent.turns}</td>
       <td>{agent.restarts}</td>
       <td>{agent.tokens?.toLocaleString() ?? "–"}</td>

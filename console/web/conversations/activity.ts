@@ -7,7 +7,7 @@ import type { SentRequest } from "../../server/api/own-state.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, refresh, useLive } from "../data/live.ts";
 import { useMarksFromBrowser, useTextsFromBrowser } from "../migrations/browser-storage.ts";
-import { type SentRequests, useSentRequests } from "../requests/sent.ts";
+import { type SentRequests, useRecentRequests, useSentRequests } from "../requests/sent.ts";
 import { type Thread, groupThreads } from "../requests/threads.ts";
 import { type DirectMessages, type Target, useDirectMessages } from "./messages.ts";
 import { type ReadMarks, useReadMarks } from "./read-marks.ts";
@@ -32,7 +32,7 @@ export type Activity = {
   readonly direct: Live<DirectMessages>;
   readonly sent: Live<SentRequests>;
   readonly marks: ReadMarks;
-  /** Undefined until all requests have loaded. */
+  /** While `sent` is loading, these are only the newest, and can lack their earlier requests. */
   readonly threads: readonly Thread[] | undefined;
   /** The direct messages that no thread shows. Undefined until that is known. */
   readonly messages: readonly DirectMessage[] | undefined;
@@ -64,7 +64,7 @@ export function useActivitySource(me: Me): Activity {
   const direct = useDirectMessages();
   const sent = useSentRequests();
   const { threads, messages } = useThreads(me, sent, direct.data?.messages);
-  useMarksFromBrowser(threads);
+  useMarksFromBrowser(sent.data?.isLoading === false ? threads : undefined);
   return useMemo(() => {
     const entries = marks.data === undefined ? [] : [...postEntries(posts.data), ...directEntries(messages ?? [], me)];
     const known = marks.data ?? NO_MARKS;
@@ -101,12 +101,15 @@ export function useActivitySource(me: Me): Activity {
 /** If the requests cannot be read, their replies are shown as direct messages. */
 function useThreads(
   me: Me,
-  { data, error }: Live<SentRequests>,
+  sent: Live<SentRequests>,
   direct: readonly DirectMessage[] | undefined,
 ): Pick<Activity, "threads" | "messages"> {
+  const { data, error } = sent;
   const requests = useTextsFromBrowser(data?.isLoading === false ? data.requests : undefined);
   const grouped = useMemo(() => requests && groupThreads(requests, direct ?? [], me.id), [requests, direct]);
-  return { threads: grouped?.threads, messages: direct && (grouped?.messages ?? (error && direct)) };
+  const recent = useRecentRequests(sent);
+  const newest = useMemo(() => recent && groupThreads(recent, [], me.id).threads, [recent]);
+  return { threads: grouped?.threads ?? newest, messages: direct && (grouped?.messages ?? (error && direct)) };
 }
 
 const postEntries = (data: Posts | undefined): Entry[] =>

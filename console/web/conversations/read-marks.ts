@@ -16,7 +16,7 @@ export function useReadMarks(): ReadMarks {
   const [unsaved, setUnsaved] = useState(NONE);
   const save = async (): Promise<void> => {
     if (unsaved.length === 0) return;
-    await call("readMarks", { add: [...unsaved] });
+    await call("readMarks", { add: [...unsaved] }, { topics: ["read-marks"] });
     setUnsaved((current) => (current === unsaved ? NONE : current));
   };
   const saving = useLive(JSON.stringify(unsaved), save, []);

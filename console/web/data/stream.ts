@@ -14,10 +14,13 @@ export type StreamListener = {
   readonly onLost: (reason: string) => void;
 };
 
+/** What a tab, or all of them together, needs from the server. */
+type Interest = { readonly topics: readonly Topic[]; readonly isHidden: boolean };
+
 type TabMessage =
   | { readonly type: "line"; readonly line: StreamLine }
   | { readonly type: "lost"; readonly reason: string; readonly isHidden: boolean }
-  | { readonly type: "topics"; readonly tab: string; readonly topics: readonly Topic[] };
+  | ({ readonly type: "topics"; readonly tab: string } & Interest);
 
 /** The server sends a line at once, and then at least every 10 seconds. */
 const FIRST_LINE_MS = 8000;
@@ -29,7 +32,7 @@ const SILENT = "live updates are not arriving";
 const NAME = "stream";
 
 const tab = crypto.randomUUID();
-const tabs = new Map<string, { readonly topics: readonly Topic[]; missed: number }>();
+const tabs = new Map<string, Interest & { missed: number }>();
 let channel: BroadcastChannel | undefined;
 let listener: StreamListener;
 let ownTopics: readonly Topic[] = [];
@@ -43,14 +46,15 @@ export function startStream(streamListener: StreamListener): void {
   listener = streamListener;
   channel = new BroadcastChannel(NAME);
   channel.addEventListener("message", ({ data }) => receive(data as TabMessage));
-  addEventListener("pagehide", () => broadcast({ type: "topics", tab, topics: [] }));
+  addEventListener("pagehide", () => broadcast({ type: "topics", tab, topics: [], isHidden: true }));
+  document.addEventListener("visibilitychange", () => setTopics(ownTopics));
   expectLine(SILENCE_MS);
   requestLock(false);
 }
 
 export function setTopics(topics: readonly Topic[]): void {
   ownTopics = topics;
-  broadcast({ type: "topics", tab, topics });
+  broadcast({ type: "topics", tab, topics, isHidden: document.hidden });
 }
 
 /** Sends a message to every tab, including this one. */
@@ -62,7 +66,7 @@ function broadcast(message: TabMessage): void {
 
 function receive(message: TabMessage): void {
   if (message.type === "topics") {
-    tabs.set(message.tab, { topics: message.topics, missed: 0 });
+    tabs.set(message.tab, { ...message, missed: 0 });
     return current?.sendTopics();
   }
   expectLine(SILENCE_MS);
@@ -109,21 +113,24 @@ async function keepReading(signal: AbortSignal): Promise<void> {
   }
 }
 
-const allTopics = (): Topic[] => [...new Set([...tabs.values()].flatMap(({ topics }) => topics))].toSorted();
+const interestOfAll = (): Interest => ({
+  topics: [...new Set([...tabs.values()].flatMap(({ topics }) => topics))].toSorted(),
+  isHidden: [...tabs.values()].every(({ isHidden }) => isHidden),
+});
 
 /** Reads one stream until it ends, and returns the reason. */
 async function readStream(turnSignal: AbortSignal): Promise<string> {
   const id = crypto.randomUUID();
   const ended = new AbortController();
   const signal = AbortSignal.any([turnSignal, ended.signal]);
-  let sent = allTopics();
+  let sent = interestOfAll();
   /** One request at a time sets the topics, so that the last one wins. The first is the stream's own. */
   let isSending = true;
   const sendTopics = (): void => {
-    const topics = allTopics();
-    if (isSending || JSON.stringify(topics) === JSON.stringify(sent)) return;
-    [isSending, sent] = [true, topics];
-    post("watch", { id, topics }, { signal }).then(onSent, ({ message }: Failure) => ended.abort(message));
+    const interest = interestOfAll();
+    if (isSending || JSON.stringify(interest) === JSON.stringify(sent)) return;
+    [isSending, sent] = [true, interest];
+    post("watch", { id, ...interest }, { signal }).then(onSent, ({ message }: Failure) => ended.abort(message));
   };
   const onSent = (): void => {
     isSending = false;
@@ -132,7 +139,7 @@ async function readStream(turnSignal: AbortSignal): Promise<string> {
   const stream = (current = { sendTopics, fail: (reason: string) => ended.abort(reason) });
   expectLine(FIRST_LINE_MS);
   try {
-    const response = await post("stream", { id, topics: sent }, { signal });
+    const response = await post("stream", { id, ...sent }, { signal });
     onSent();
     for await (const line of readLines<StreamLine>(response)) broadcast({ type: "line", line });
   } catch (thrown) {

@@ -57,7 +57,7 @@ function Row({ subject, me }: { subject: SubjectHealth; me: Me }): VNode {
         ))}
         {subject.hasNoHolder && <small class="below">Nobody has this role</small>}
       </td>
-      <td class="wide">
+      <td class="wide named">
         {problems.includes("failing") ? (
           <span class="badge bad">{`${subject.deciding.failed} of the latest ${subject.deciding.count}`}</span>
         ) : (

@@ -4,7 +4,7 @@ import { useContext, useEffect } from "preact/hooks";
 import type { Concern } from "../../server/api/inbox.ts";
 import { ActivityContext, useActivity, useActivitySource } from "../conversations/activity.ts";
 import { type Me, type Result, call } from "../data/api.ts";
-import { type Live, useLive } from "../data/live.ts";
+import { type Live, type Topic, useLive } from "../data/live.ts";
 import { useDismissedInBrowser } from "../migrations/browser-storage.ts";
 import type { Thread } from "../requests/threads.ts";
 import type { Parent } from "../ui/elements.tsx";
@@ -24,6 +24,8 @@ type Attention = {
   readonly requests: readonly Concern[];
   /** The daemons that do not answer. Only the operator has any. */
   readonly daemons: readonly Concern[];
+  /** The other errors of `cotal doctor`. */
+  readonly doctor: readonly Concern[];
   /** The above, and the unread mentions and direct messages. */
   readonly count: number;
   readonly isLoading: boolean;
@@ -42,6 +44,16 @@ async function loadRuns(previous?: Runs | null): Promise<Runs> {
   return { ...next, failed: [...failed.values()] };
 }
 
+/** Its data is null for anyone else. */
+function useOperatorReport<T>(
+  { isOperator }: Me,
+  topic: Topic,
+  load: (options: { topics: Topic[] }) => Promise<T>,
+): Live<T | null> {
+  const topics = isOperator ? [topic] : [];
+  return useLive<T | null>("", async () => (isOperator ? load({ topics }) : null), topics);
+}
+
 type Props = Parent & { me: Me; approvals: Live<Result<"approvals">> };
 
 export function AttentionProvider({ me, approvals, children }: Props): VNode {
@@ -58,16 +70,9 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     async () => (hasWork ? call("agentConcerns", {}, { topics: ["agents"] }) : null),
     hasWork ? ["agents"] : [],
   );
-  const requests = useLive(
-    "",
-    async () => (me.isOperator ? call("requestProblems", {}, { topics: ["request-problems"] }) : null),
-    me.isOperator ? ["request-problems"] : [],
-  );
-  const daemons = useLive(
-    "",
-    async () => (me.actsAsOperator ? call("daemonProblems", {}, { topics: ["daemon-problems"] }) : null),
-    me.actsAsOperator ? ["daemon-problems"] : [],
-  );
+  const requests = useOperatorReport(me, "request-problems", (options) => call("requestProblems", {}, options));
+  const daemons = useOperatorReport(me, "daemon-problems", (options) => call("daemonProblems", {}, options));
+  const doctor = useOperatorReport(me, "doctor-problems", (options) => call("doctorProblems", {}, options));
   const { posts, direct, sent, marks } = activity;
   const hidden = new Set(useDismissedInBrowser());
   const isVisible = (concern: Concern): boolean =>
@@ -85,11 +90,13 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     agents: visible(agents.data?.agents ?? []),
     requests: visible(requests.data?.concerns ?? []),
     daemons: visible(daemons.data ?? []),
+    // A daemon that is down fails many checks.
+    doctor: daemons.data?.length === 0 ? visible(doctor.data ?? []) : [],
   };
   const attention: Attention = {
     ...lists,
     count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
-    ...gapsOf({ approvals, runs, agents, requests, daemons, posts, direct, sent, marks }),
+    ...gapsOf({ approvals, runs, agents, requests, daemons, doctor, posts, direct, sent, marks }),
     dismiss: (concerns) => marks.add(dismissalMarks(concerns)),
   };
   return (
@@ -108,8 +115,8 @@ export function Title({ section }: { section: string }): null {
 }
 
 export function SectionCount({ section }: { section: string }): VNode | null {
-  const { count, approvals, requests, daemons } = useAttention();
-  const health = requests.length + daemons.length;
+  const { count, approvals, requests, daemons, doctor } = useAttention();
+  const health = requests.length + daemons.length + doctor.length;
   const { unread: conversations, threads = [], unreadOf } = useActivity();
   const unread = conversations.reduce((sum, each) => sum + each.count, threads.flatMap(unreadOf).length);
   const shown = { inbox: count, approvals: approvals.length, conversations: unread, health }[section] ?? 0;

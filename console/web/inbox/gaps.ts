@@ -16,6 +16,7 @@ export type Sources = {
   readonly agents: Source<{ readonly unreachable: number }>;
   readonly requests: Source<{ readonly gaps: readonly string[] }>;
   readonly daemons: Source;
+  readonly doctor: Source;
 };
 
 /** A source that is denied is no fault, and gets a calmer colour. */
@@ -31,6 +32,7 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
   agents: ["Agents", "spawn"],
   requests: ["Requests"],
   daemons: ["Daemons"],
+  doctor: ["Other errors"],
 };
 
 export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {

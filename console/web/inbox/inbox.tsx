@@ -24,7 +24,7 @@ import { ThreadItem } from "./threads.tsx";
 const SHOWN = 10;
 
 export function Inbox({ me }: { me: Me }): VNode {
-  const { approvals, threads, runs, agents, requests, daemons, count, isLoading, gaps } = useAttention();
+  const { approvals, threads, runs, agents, requests, daemons, doctor, count, isLoading, gaps } = useAttention();
   const { unread, unreadOf, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
   const hasUnread = unread.length > 0 || threads.some((thread) => unreadOf(thread).length > 0);
   const isStale = staleQueries.use().size > 0 || !me.isConnected;
@@ -47,6 +47,7 @@ export function Inbox({ me }: { me: Me }): VNode {
             {text}
           </p>
         ))}
+        <Concerns title="Errors of the space" concerns={doctor} />
         <Concerns title="Problems with requests" concerns={requests} StateBadge={ProblemBadge} />
         <Section
           title="Approvals"

@@ -96,7 +96,7 @@ export function RequestList({ me }: { me: Me }): VNode {
             page.requests.length > 0 ? (
               <RequestTable page={page} me={me} />
             ) : (
-              <NoRequests hasOlder={older !== undefined} />
+              <NoRequests hasOlder={older !== undefined} isFiltered={params.size > 0} />
             )
           }
         </Loaded>
@@ -109,7 +109,13 @@ export function RequestList({ me }: { me: Me }): VNode {
   );
 }
 
-function NoRequests({ hasOlder }: { hasOlder: boolean }): VNode {
+function NoRequests({ hasOlder, isFiltered }: { hasOlder: boolean; isFiltered: boolean }): VNode {
+  if (!hasOlder && !isFiltered)
+    return (
+      <Empty icon="requests" title="No requests yet">
+        Ask a role in the inbox, or with <code>cotal ask</code>. A request is kept for seven days after it ends.
+      </Empty>
+    );
   return (
     <Empty icon="requests" title={hasOlder ? "No recent requests match" : "No requests match"}>
       {hasOlder

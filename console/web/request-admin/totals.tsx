@@ -30,6 +30,7 @@ export function RequestTotals({ me }: { me: Me }): VNode {
     [],
   );
   const { data } = live;
+  const hasNames = params.has("requester") || params.has("role");
   return (
     <>
       <Header title="Usage" detail="Requests, tokens and cost. Days are in UTC.">
@@ -51,7 +52,7 @@ export function RequestTotals({ me }: { me: Me }): VNode {
             Download JSON
           </button>
         </div>
-        <Loaded live={live}>{(report) => <TotalsTable report={report} by={by} me={me} />}</Loaded>
+        <Loaded live={live}>{(report) => <TotalsTable report={report} by={by} hasNames={hasNames} me={me} />}</Loaded>
       </div>
     </>
   );
@@ -68,7 +69,17 @@ function DayInput({ label, name, value }: { label: string; name: string; value: 
   );
 }
 
-function TotalsTable({ report, by, me }: { report: Report; by: Dimension; me: Me }): VNode {
+function TotalsTable({
+  report,
+  by,
+  hasNames,
+  me,
+}: {
+  report: Report;
+  by: Dimension;
+  hasNames: boolean;
+  me: Me;
+}): VNode {
   const { groups, total } = report;
   const rows = [
     ["Total", ...figureCells(total)],
@@ -84,15 +95,17 @@ function TotalsTable({ report, by, me }: { report: Report; by: Dimension; me: Me
         </p>
       ))}
       {groups.length === 0 ? (
-        <Empty icon="requests" title="No requests match">
-          Names must match exactly.
+        <Empty icon="requests" title={hasNames ? "No requests match" : "No requests on these days"}>
+          {hasNames ? "Names must match exactly." : "Each request's tokens and cost are added up here."}
         </Empty>
       ) : (
         <Table label="Usage" columns={[by, ...FIGURE_COLUMNS].map(capitalise)}>
           {rows.map((cells, row) => (
             <tr key={row}>
               {cells.map((cell, column) => (
-                <td key={column}>{row === 0 ? <strong>{cell}</strong> : cell}</td>
+                <td key={column} class={column === 1 ? "named" : undefined}>
+                  {row === 0 ? <strong>{cell}</strong> : cell}
+                </td>
               ))}
             </tr>
           ))}

@@ -45,7 +45,7 @@ export function Tree({ tree: { id, nodes }, nameOf }: { tree: RequestTree; nameO
         ))}
       </ol>
       <div class="legend" aria-hidden="true">
-        <span class="span queued" /> Waiting for an agent or a person <span class="span" /> Working
+        <span class="span queued" /> Waiting for an agent or a person
       </div>
     </section>
   );

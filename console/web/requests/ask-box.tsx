@@ -1,7 +1,7 @@
 /** Asks a role on the first page, and shows that thread there. The URL names the thread, so a reload keeps it. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { useSaved } from "../conversations/saved.ts";
+import { useActivity } from "../conversations/activity.ts";
 import type { Me } from "../data/api.ts";
 import { currentUrl, navigate } from "../data/router.ts";
 import { RequestComposer } from "./composer.tsx";
@@ -18,19 +18,17 @@ export function useOpenThread(): ThreadRef | undefined {
 }
 
 export function NewThread({ roles }: { roles: readonly string[] }): VNode {
-  const [lastAsked, saveRole] = useSaved("asked role", "");
+  const { threads = [] } = useActivity();
+  const lastAsked = threads.find(({ kind, to }) => kind === "role" && roles.includes(to))?.to;
   const { draft, edit } = useRequestDraft();
-  // The recipient must not change by itself while the user types, even if its holder leaves.
-  const [chosen, setChosen] = useState(draft.to ?? roles.find((each) => each === lastAsked) ?? roles[0] ?? "");
-  const role = draft.to ?? chosen;
+  const [chosen, setChosen] = useState<string>();
+  // A draft keeps its recipient, even if that role's holder leaves.
+  const role = draft.to ?? chosen ?? lastAsked ?? roles[0] ?? "";
   const choose = (to: string): void => {
     setChosen(to);
     edit(() => ({ to }));
   };
-  const onSent = (thread: ThreadRef): void => {
-    saveRole(thread.to);
-    navigate(pathOnFirstPage(thread));
-  };
+  const onSent = (thread: ThreadRef): void => navigate(pathOnFirstPage(thread));
   return (
     <section class="card ask-box" aria-label="Ask the team">
       <label class="row">

@@ -10,6 +10,7 @@ import { pathOf } from "../data/router.ts";
 import { Badge, Json, type Parent, Problem } from "../ui/elements.tsx";
 import { capitalise, clock, shortId } from "../ui/format.ts";
 import { Markdown } from "../ui/markdown.tsx";
+import { AwaitedApprovals } from "./awaited-approvals.tsx";
 import { recipientOf } from "./links.ts";
 import { Peers } from "./peers.tsx";
 import { type Recipient, isOpen } from "./threads.ts";
@@ -110,6 +111,7 @@ function Answer({ me, recipient, request }: Props): VNode {
         )}
       </div>
       {me.actsAsOperator && (isOpen(request.status) || request.hasChildren) && <Peers me={me} id={id} />}
+      {state === "working" && <AwaitedApprovals me={me} thread={status.thread} />}
       <Problem error={cancel.error ?? error} />
       {state === "waiting" && text !== "" && <p class="muted">{capitalise(text)}.</p>}
       {state === "expired" && text === "" && <p class="muted">It was not answered before its deadline.</p>}

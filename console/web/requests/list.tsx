@@ -59,6 +59,7 @@ export function ThreadList({ me, current }: { me: Me; current: ThreadRef | undef
           Show more ({threads.length - shown.length} left)
         </button>
       )}
+      {sent.data?.isLoading === true && <small class="gap">Loading older threads…</small>}
       {sent.error && <small class="gap">Threads could not be read: {sent.error.message}.</small>}
     </>
   );

@@ -17,8 +17,8 @@ export type SentRequests = {
 /** The id of the request that this page has sent last. The list has it a moment later. */
 export const lastSentId = createStore<string | undefined>(undefined);
 
-async function load(previous?: SentRequests): Promise<SentRequests> {
-  const { requests: changed, cursor, hasMore } = await call("ownRequests", { cursor: previous?.cursor });
+async function load(previous?: SentRequests, recent?: true): Promise<SentRequests> {
+  const { requests: changed, cursor, hasMore } = await call("ownRequests", { cursor: previous?.cursor, recent });
   const isLoading = hasMore && (previous?.isLoading ?? true);
   if (previous !== undefined && changed.length === 0) return { ...previous, cursor, hasMore, isLoading };
   const requests = new Map(previous?.requests);
@@ -30,5 +30,15 @@ async function load(previous?: SentRequests): Promise<SentRequests> {
 }
 
 /** A direct message can be the first sign of a new request. */
-export const useSentRequests = (): Live<SentRequests> =>
-  useLive("", load, ["own-requests", "direct"], { hasMore: ({ hasMore }) => hasMore });
+const TOPICS = ["own-requests", "direct"] as const;
+const PAGES = { hasMore: (data: SentRequests | undefined): boolean => data?.hasMore === true };
+
+export const useSentRequests = (): Live<SentRequests> => useLive("", load, TOPICS, PAGES);
+
+/** `all` loads the oldest requests first. Until it is complete, this returns the newest. */
+export function useRecentRequests({ data: all }: Live<SentRequests>): SentRequests["requests"] | undefined {
+  const isNeeded = all?.isLoading === true;
+  const loadRecent = async (previous?: SentRequests) => (isNeeded ? load(previous, true) : undefined);
+  const { data } = useLive<SentRequests | undefined>(String(isNeeded), loadRecent, isNeeded ? TOPICS : [], PAGES);
+  return data?.isLoading === false ? data.requests : undefined;
+}

@@ -29,7 +29,8 @@ export function RequestThread({ me, name, ...composer }: Props): VNode {
   const [linked, link] = useParam("at");
   const [sentCount, setSentCount] = useState(0);
   const sentId = lastSentId.use();
-  const awaitsFirst = thread === undefined && sentId !== undefined && sent.data?.requests.has(sentId) !== true;
+  const isLoading = sent.data?.isLoading !== false;
+  const awaitsFirst = thread === undefined && (isLoading || (sentId !== undefined && !sent.data.requests.has(sentId)));
   const showEnd = (): void => {
     if (linked !== "") link("");
     setSentCount((count) => count + 1);
@@ -39,7 +40,13 @@ export function RequestThread({ me, name, ...composer }: Props): VNode {
       <Loaded live={{ data: awaitsFirst ? undefined : threads, error: sent.error }}>
         {() =>
           thread ? (
-            <Exchanges key={`${sentCount} ${linked}`} me={me} thread={thread} linked={linked} />
+            <Exchanges
+              key={`${sentCount} ${linked} ${isLoading}`}
+              me={me}
+              thread={thread}
+              linked={linked}
+              isLoading={isLoading}
+            />
           ) : (
             <Empty icon="conversations" title="No requests in this thread">
               Ask {recipientOf(name, me)} below. Requests are kept for seven days after their answer.
@@ -52,7 +59,9 @@ export function RequestThread({ me, name, ...composer }: Props): VNode {
   );
 }
 
-function Exchanges({ me, thread, linked }: { me: Me; thread: Thread; linked: string }): VNode {
+type ExchangesProps = { me: Me; thread: Thread; linked: string; isLoading: boolean };
+
+function Exchanges({ me, thread, linked, isLoading }: ExchangesProps): VNode {
   useMarkRead(thread);
   const { earlier, requests, hasExpiredRequests } = thread;
   const ids = [...earlier, ...requests].map(({ id }) => id);
@@ -65,6 +74,8 @@ function Exchanges({ me, thread, linked }: { me: Me; thread: Thread; linked: str
         <button class="more" onClick={() => setFirst(Math.max(0, first - PAGE_SIZE))}>
           Older requests
         </button>
+      ) : isLoading ? (
+        <p class="muted loading">Looking for earlier requests…</p>
       ) : (
         hasExpiredRequests && (
           <p class="notice neutral expired">

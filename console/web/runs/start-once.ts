@@ -1,19 +1,28 @@
 /** Makes sure that pressing a button again after a lost reply finds the same run, and starts no second one. */
-import { useRef } from "preact/hooks";
+import { useContext } from "preact/hooks";
+import { Account } from "../conversations/saved.ts";
 import type { Failure } from "../data/api.ts";
 import { navigate, pathOf } from "../data/router.ts";
 
 type Start = (key: string) => Promise<{ readonly runId: string }>;
 
-/** Returns a function that starts a run and opens its page. Use it outside a dialog, so that the key outlasts that. */
-export function useStartOnce(): (start: Start) => Promise<void> {
-  const key = useRef(crypto.randomUUID());
-  const renewKey = (): void => {
-    key.current = crypto.randomUUID();
-  };
+/**
+ * Returns a function that starts a run and opens its page. `button` names what starts it. The tab stores a key for as long as an
+ * attempt's outcome is unknown, so that it outlasts a reload.
+ */
+export function useStartOnce(button: string): (start: Start) => Promise<void> {
+  const name = `start ${button} ${useContext(Account)}`;
+  const forgetKey = (): void => sessionStorage.removeItem(name);
   return async (start) => {
-    const { runId } = await explainUsedKey(start(key.current), renewKey);
-    renewKey();
+    const earlierKey = sessionStorage.getItem(name);
+    const key = earlierKey ?? crypto.randomUUID();
+    sessionStorage.setItem(name, key);
+    const { runId } = await explainUsedKey(start(key), forgetKey).catch((thrown: Failure) => {
+      // A refusal can use up its key. It says nothing about an earlier attempt.
+      if (earlierKey === null && thrown.outcome === "not-executed") forgetKey();
+      throw thrown;
+    });
+    forgetKey();
     navigate(pathOf("runs", runId));
   };
 }

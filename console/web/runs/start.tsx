@@ -14,7 +14,7 @@ const EXAMPLE = 'const answer = await checkpoint("ship", "Ship it?");\ncotal.out
 const PREVIEW_CHARACTERS = 200;
 
 export function StartRun(): VNode {
-  const startOnce = useStartOnce();
+  const startOnce = useStartOnce("new");
   const start = async (values: Values): Promise<void> => {
     if (values("format") === undefined) throw new Error("the form is still loading");
     const file = values("workflow");
@@ -35,7 +35,7 @@ export function StartRun(): VNode {
 
 export function RunAgain({ runId, program }: { runId: string; program: Result<"program"> }): VNode {
   const source = program.files.map((each) => each.source).join("\n");
-  const startOnce = useStartOnce();
+  const startOnce = useStartOnce(`again ${runId}`);
   const start = (values: Values): Promise<void> =>
     startOnce((key) => call("runAgain", { runId, input: inputOf(values, source), key }));
   return (

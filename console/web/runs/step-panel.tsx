@@ -44,10 +44,8 @@ export function StepPanel({ run, rows, row, live, files, mark }: Props): VNode {
   const title = row.name ?? row.kind;
   const isProgram = row.key === PROGRAM_KEY;
   const setback = isProgram ? rows.findLast((each) => each.setback !== undefined) : undefined;
-  const startOnce = useStartOnce();
-  // A refused fork uses up its key too, so each step has its own.
-  const fork = (): Promise<void> =>
-    startOnce((key) => call("forkRun", { runId: run.runId, step: row.key, key: `${key}-${row.index}` }));
+  const startOnce = useStartOnce(`fork ${run.runId} ${row.key}`);
+  const fork = (): Promise<void> => startOnce((key) => call("forkRun", { runId: run.runId, step: row.key, key }));
   return (
     <section class="card stack panel" aria-label="Step details">
       <div class="row">

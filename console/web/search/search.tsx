@@ -34,7 +34,7 @@ export function SearchBox({ query = "", onSubmit }: { query?: string; onSubmit?:
         type="search"
         name="q"
         aria-label="Search messages"
-        placeholder="Search messages"
+        placeholder="Search"
         defaultValue={query}
         maxLength={MAX_QUERY_LENGTH}
       />

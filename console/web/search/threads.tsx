@@ -62,7 +62,7 @@ export function Threads({ query, me }: { query: string; me: Me }): VNode {
     <section aria-label="Threads">
       <h2>Threads</h2>
       <p class="muted" role="status">
-        {threads && !sent.error ? `${counted(hits.length, "result")} ${extent}` : unfinished}
+        {sent.data?.isLoading === false && !sent.error ? `${counted(hits.length, "result")} ${extent}` : unfinished}
       </p>
       {hits.length > 0 && (
         <ul class="card items">

@@ -26,6 +26,8 @@ export const OwnStateArgs = z.union([
   z.strictObject({
     op: z.literal("requests"),
     cursor: z.int().min(1).optional(),
+    /** In place of a cursor, starts shortly before the request that has changed last. */
+    recent: z.boolean().optional(),
     limit: z.int().min(1).max(OWN_REQUESTS_PAGE).optional(),
   }),
   /** Merges `add` into the stored marks, and returns them all. Safe to repeat. */

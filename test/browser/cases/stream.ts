@@ -66,6 +66,18 @@ export function streamCases(): void {
     expect(await page.locator(".markdown").allTextContents()).toEqual(["first", "second", "third"]);
   });
 
+  test("the server learns when a page is hidden, and when it is shown again", async () => {
+    await page.goto("/conversations/channel/tabs");
+    await expectText(page, ".message", "third");
+    for (const isHidden of [true, false]) {
+      const told = page.waitForResponse((response) => response.request().postDataJSON()?.isHidden === isHidden);
+      await page.evaluate(`
+        Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"));`);
+      expect((await told).status()).toBe(200);
+    }
+  });
+
   test("a stream needs a sign-in and known topics", async () => {
     const headers = await headersOf(page);
     const body = (topic: string) => ({ id: randomUUID(), topics: [topic] });

@@ -88,6 +88,7 @@ test("a source that failed, was denied, is partial or is still loading is never 
     agents: { data: { unreachable: 0 } },
     requests: { data: { gaps: [] } },
     daemons: { data: [] },
+    doctor: { data: [] },
   };
   const texts = (change: object) => gapsOf({ ...whole, ...change }).gaps.map(({ text }) => text);
   expect(gapsOf(whole)).toEqual({ gaps: [], isLoading: false });

@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { MAX_TOPICS, Watches } from "../../../console/server/stream/watches.ts";
+import { HIDDEN_POLL_MS, MAX_TOPICS, Watches } from "../../../console/server/stream/watches.ts";
 import { HEARTBEAT_MS, createNoticeWriter } from "../../../console/server/stream/writer.ts";
 import { notExecuted } from "../../../shared/core/contract/errors.ts";
 
@@ -34,6 +34,21 @@ describe("watches", () => {
     state.value = 1;
     await elapse(10_000);
     expect(listener).toHaveBeenCalledTimes(2);
+  });
+
+  test("poll seldom while every listener is hidden, and read at once when one is shown", async () => {
+    const { state, watches, listener } = setUp();
+    const other = vi.fn<() => void>();
+    watches.set(other, ["runs"]);
+    watches.setHidden(listener, true);
+    await elapse(10_000);
+    expect(state.reads).toBe(11);
+    watches.setHidden(other, true);
+    await elapse(2 * HIDDEN_POLL_MS);
+    expect(state.reads).toBe(13);
+    watches.setHidden(other, false);
+    await elapse(0);
+    expect(state.reads).toBe(14);
   });
 
   test("report when a failure starts and when it ends", async () => {

@@ -1,5 +1,6 @@
 /** Lists a sender's requests with their content and results. It reads only that sender's rows, and changes none. */
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import { leaderLastSeq } from "../../../../shared/core/broker/storage/leader.ts";
 import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { isBounded } from "../../../../shared/core/contract/canonical.ts";
 import { encodeJson } from "../../../../shared/core/contract/json.ts";
@@ -20,21 +21,27 @@ import { reportOf } from "../report.ts";
 
 /** A page's first request can be larger. */
 const PAGE_BYTES = 240 * 1024;
+/** So many writes to the bucket cover some dozens of requests, or fewer of this sender's in a busy space. */
+const RECENT_WRITES = 400;
 /** A request is nested this deep in the command's reply. */
 const ENCLOSING_DEPTH = 3;
 
 export async function listOwnRequests(
   context: RequestContext,
   sender: Sender,
-  { cursor = 1, limit = OWN_REQUESTS_PAGE }: Extract<OwnStateArgs, { op: "requests" }>,
+  { cursor: given, recent, limit = OWN_REQUESTS_PAGE }: Extract<OwnStateArgs, { op: "requests" }>,
 ): Promise<OwnRequestPage> {
   const records = bucketOf(context, "records");
+  const filter = requestsOf(sender);
+  const recentCursor = async (): Promise<number> =>
+    Math.max(1, (await leaderLastSeq(context.store, records.stream, records.subject(filter))) - RECENT_WRITES);
+  const cursor = given ?? (recent === true ? await recentCursor() : 1);
   // This is read first, so that the next call finds every row that changes during the scan.
   const { lastSeq } = await streamState(context.store, records.stream);
   const requests: OwnRequest[] = [];
   const lastPage = { requests, cursor: lastSeq + 1, hasMore: false };
   if (cursor > lastSeq) return lastPage;
-  const scan = { filter: requestsOf(sender), cursor, limit: limit + 1, via: "leader" } as const;
+  const scan = { filter, cursor, limit: limit + 1, via: "leader" } as const;
   let [rows, bytes] = [0, 0];
   for await (const { value, revision } of records.scan(RequestRow, scan)) {
     const pageUpToHere = { requests, cursor: revision, hasMore: true };
