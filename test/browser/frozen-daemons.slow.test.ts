@@ -60,7 +60,7 @@ test("Health lists the daemons while the delivery service is frozen, for the ope
 });
 
 test("another error of cotal doctor is on the first page, until it is repaired", async () => {
-  space.writePersona("broken", "agent: unknown");
+  space.writePersona("broken", "agent: acp", `command: ["missing-program"]`);
   await page.goto("/health");
   await expectText(page, ".finding", /Personas.*broken/);
   await page.getByRole("link", { name: "Inbox" }).click();
