@@ -13,9 +13,7 @@ import { Markdown } from "../ui/markdown.tsx";
 import { AwaitedApprovals } from "./awaited-approvals.tsx";
 import { recipientOf } from "./links.ts";
 import { Peers } from "./peers.tsx";
-import { type Recipient, isOpen } from "./threads.ts";
-
-export const stateText = (state: string): string => (state === "needs-input" ? "needs input" : state);
+import { type Recipient, isOpen, stateText } from "./threads.ts";
 
 type RowProps = Parent & { isAnswer?: boolean; isLinked?: boolean; isBusy?: boolean };
 

@@ -25,6 +25,8 @@ const TITLE_LENGTH = 60;
 /** A repeated request must name the same thread, so the name can come from its idempotency key. */
 export const newThreadName = (uuid: string = crypto.randomUUID()): string => uuid.slice(0, 8);
 
+export const stateText = (state: string): string => (state === "needs-input" ? "needs input" : state);
+
 export const isOpen = ({ state }: SentRequest["status"]): boolean => state === "waiting" || state === "working";
 
 /** Whether the agent has asked a question, and the user has sent nothing since. */
