@@ -9,7 +9,7 @@ import { holderOf, moveRequest } from "./move.ts";
 import { isInRoleQueue } from "./position.ts";
 import { endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { isGivenUp } from "./state.ts";
-import { type Agent, inheritedChange } from "./transition.ts";
+import { type Agent, type Reply, inheritedChange } from "./transition.ts";
 import { readAncestors, readChildren } from "./relatives.ts";
 import { isUnserved } from "./unserved.ts";
 
