@@ -257,6 +257,19 @@ test.each([1280, 390])("the fifth answer and the reply box are on a first page o
   await expect.poll(() => page.getByText("End of Long 5").first().evaluate(isOnTop), POLL).toBe(true);
   expect(await page.getByLabel("Message", { exact: true }).evaluate(isOnTop)).toBe(true);
   await screenshot(`five-${width}`);
+
+  // An answer can be replaced between two frames, and any layout in between then moves the feed up.
+  await page
+    .locator(".feed .answer")
+    .last()
+    .evaluate(async (answer) => {
+      const [feed, parent, next] = [answer.closest(".feed"), answer.parentNode, answer.nextSibling];
+      answer.remove();
+      await Promise.resolve();
+      feed.getBoundingClientRect();
+      parent.insertBefore(answer, next);
+    });
+  await expect.poll(() => page.getByText("End of Long 5").first().evaluate(isOnTop), POLL).toBe(true);
 });
 
 test("a request to a role that nobody has says why it waits", async () => {

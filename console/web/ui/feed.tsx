@@ -13,13 +13,19 @@ export function Feed({ label, children }: Parent & { label: string }): VNode {
     current?.scrollIntoView({ block: "center" });
     current?.focus({ preventScroll: true });
     let previousEnd = current === null ? 0 : Infinity;
-    const observer = new ResizeObserver(() => {
+    const follow = (): void => {
       const end = element.scrollHeight - element.clientHeight;
       if (previousEnd - element.scrollTop < NEAR_END_PX) element.scrollTop = end;
       previousEnd = end;
-    });
-    for (const observed of [element, ...element.children]) observer.observe(observed);
-    return () => observer.disconnect();
+    };
+    const [sizes, changes] = [new ResizeObserver(follow), new MutationObserver(follow)];
+    for (const observed of [element, ...element.children]) sizes.observe(observed);
+    // Content that shrinks and grows again within one frame moves the position, which would look like scrolling up.
+    changes.observe(element, { childList: true, characterData: true, subtree: true });
+    return () => {
+      sizes.disconnect();
+      changes.disconnect();
+    };
   }, []);
   return (
     <div class="feed" role="log" aria-label={label} tabIndex={0} ref={feed}>
