@@ -12,7 +12,10 @@ const healthWith = (kind: string, problems: string[], withProblems = 0) => {
   };
 };
 const problemsOf = (login: object) => REQUEST_PROBLEMS.requestProblems(login, {});
-const answering = (answer: object) => ({ operator: async () => ({ messages: [], ...answer }) });
+const answering = (answer: object, actsAsOperator = true) => ({
+  operator: async () => ({ messages: [], ...answer }),
+  actsAsOperator,
+});
 
 test("each problem is listed, also one that this version does not know", async () => {
   const { concerns } = await problemsOf(answering({ health: healthWith("role", ["stuck", "constructor"]) }));
@@ -28,9 +31,8 @@ test("what could not be checked or listed is a gap", async () => {
   expect(gaps).toEqual([expect.stringContaining("3 more")]);
 });
 
-test("a console with an https address uses the full report", async () => {
-  const operatorReport = async () => ({ findings: [], requests: healthWith("publication", ["failing"]) });
-  const { concerns } = await problemsOf({ operatorReport });
+test("a console that cannot list requests, as with an https address, links to Health", async () => {
+  const { concerns } = await problemsOf(answering({ health: healthWith("publication", ["failing"]) }, false));
   expect(concerns).toMatchObject([{ name: "Publication triage", state: "failing", path: "/health" }]);
 });
 
