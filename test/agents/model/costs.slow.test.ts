@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { TIMINGS, TIMINGS_VARIABLE } from "../../../shared/core/async/timings.ts";
 import { clientOf, issueToken, messageOf, startListener } from "../../a2a/support.ts";
 import { startModel } from "../../support/models/stand-in.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
@@ -17,30 +18,38 @@ const KINDS = {
   front: {
     conversationCalls: /\.ep\.one\.delivery\.conversation\./,
     calls: /\.ep\.one\.delivery\.request\.|^cotal\.main\.take\.(?!\S*\.reply\.)/,
-    updates: /^cotal\.main\.update\./,
+    announcements: /^cotal\.main\.update\.\S+ \{"kind":"changed"/,
   },
   store: {
     conversationWrites: /^cotal\.main\.conv\./,
     writes: /^\$KV\.\S*\.(request|thread|a2atask)\.|^\$KV\.cotal_anycast|^cotal\.main\.(svc|inst)\./,
-    reads: /^\$JS\.API\.(STREAM\.MSG|DIRECT)\.GET\.(DM|TASK|KV_cotal_(acl|anycast)|.*\.(request|thread|a2atask)\.)/,
+    ledgerReads: /^\$JS\.API\.STREAM\.MSG\.GET\.KV_cotal_acl/,
+    replyReads: /^\$JS\.API\.STREAM\.MSG\.GET\.DM_main \{"seq":\d+\}/,
+    rowReads: /^\$JS\.API\.(STREAM\.MSG|DIRECT)\.GET\.(TASK|KV_cotal_anycast|.*\.(request|thread|a2atask)\.)/,
     acknowledgements: /^\$JS\.ACK\.\S*(DM|TASK)_main/,
   },
 };
 
-/** The two peers' steps share a write or a read if they coincide. Each entry of a conversation takes one of the reads. */
+/**
+ * The least and the most of each kind. The two peers' steps share a write or a read if they coincide. Each entry of a
+ * conversation takes one of the row reads. A ticket has ten ledger reads, and more if it is so slow that its senders look for replies.
+ */
 const LIMITS = {
   calls: [12, 12],
-  updates: [6, 6],
+  announcements: [6, 6],
   acknowledgements: [6, 6],
   writes: [24, 25],
-  reads: [20, 28],
+  ledgerReads: [6, 16],
+  replyReads: [3, 3],
+  rowReads: [10, 15],
   conversationCalls: [5, 6],
   conversationWrites: [5, 6],
 };
 
 let space: ManagedSpace;
 beforeAll(async () => {
-  space = await startManagedSpace();
+  // The quicker sweeps of tests would read every ticket.
+  space = await startManagedSpace({ [TIMINGS_VARIABLE]: JSON.stringify({ ...TIMINGS, pollSpeedup: 1 }) });
 });
 afterAll(() => space.stop());
 
@@ -96,9 +105,10 @@ test("a ticket takes a fixed number of messages, reads and writes", async () => 
     await sleep(SETTLE_MS);
     tickets.push(takeCounts());
   }
-  // On a busy machine, polls add to some tickets, and a message can be counted with the next one.
-  const usual = (kind: string) => tickets.map((counts) => counts[kind] ?? 0).toSorted((a, b) => a - b)[TICKETS / 5];
-  const counts = Object.fromEntries(Object.keys(LIMITS).map((kind) => [kind, usual(kind)]));
-  for (const [kind, [least, most]] of Object.entries(LIMITS))
-    expect(counts[kind], `${kind} in ${JSON.stringify(counts)}`).toSatisfy((count) => count >= least && count <= most);
+  // On a busy machine, polls add to most tickets, and a message can be counted with the next one.
+  for (const [kind, [least, most]] of Object.entries(LIMITS)) {
+    const counts = tickets.map((ticket) => ticket[kind] ?? 0).toSorted((a, b) => a - b);
+    expect(counts[0], `${kind}: ${counts.join(" ")}`).toBeLessThanOrEqual(most);
+    expect(counts[TICKETS / 2], `${kind}: ${counts.join(" ")}`).toBeGreaterThanOrEqual(least);
+  }
 });
