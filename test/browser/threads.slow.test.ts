@@ -98,6 +98,12 @@ test("a restarted console shows the same threads and read marks, also after a si
 test("asking a role opens no direct conversation, but an imitation of the delivery service's notice does", async () => {
   const notices = async () =>
     (await readDirectMessages(space.session)).messages.filter(({ text }) => /has taken/.test(text));
+  // A holder that starts on a request at once causes no notice, but one that reads its inbox does.
+  await space.json("actor", "grant", "reader", "--role", "reading");
+  const credentials = signedIn({ actor: "reader", state: space.state });
+  const reader = await space.sessions.own({ credentials, role: "reading", presence: false });
+  reader.onItem(() => undefined);
+  await space.session.ask("reading", "Plain");
   await expect.poll(notices, POLL).not.toEqual([]);
   await page.goto("/conversations");
   await threadLink("From the browser").waitFor();

@@ -13,10 +13,16 @@ export function Feed({ label, children }: Parent & { label: string }): VNode {
     current?.scrollIntoView({ block: "center" });
     current?.focus({ preventScroll: true });
     let previousEnd = current === null ? 0 : Infinity;
+    // The browser keeps a reader's place when entries above it change. At the end, that would look like scrolling up.
+    const setAnchoring = (): void => {
+      element.style.overflowAnchor = previousEnd - element.scrollTop < NEAR_END_PX ? "none" : "auto";
+    };
+    element.addEventListener("scroll", setAnchoring);
     const follow = (): void => {
       const end = element.scrollHeight - element.clientHeight;
       if (previousEnd - element.scrollTop < NEAR_END_PX) element.scrollTop = end;
       previousEnd = end;
+      setAnchoring();
     };
     const [sizes, changes] = [new ResizeObserver(follow), new MutationObserver(follow)];
     for (const observed of [element, ...element.children]) sizes.observe(observed);

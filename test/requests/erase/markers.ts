@@ -31,13 +31,23 @@ const markersIn = (bytes: Buffer, customer: string): string[] =>
 
 const distinct = (found: string[]): string[] => [...new Set(found)].toSorted();
 
+/** A running agent can remove its journal at any time. */
+function readUnlessRemoved(path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    if (error.code !== "ENOENT") throw error;
+    return Buffer.alloc(0);
+  }
+}
+
 /** Returns each marker with the file that has it. */
 export function searchFolder(folder: string, customer: string): string[] {
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   return distinct(
     files.flatMap(({ parentPath, name }) => {
       const path = join(parentPath, name);
-      const markers = [...markersIn(readFileSync(path), customer), ...markersIn(Buffer.from(name), customer)];
+      const markers = [...markersIn(readUnlessRemoved(path), customer), ...markersIn(Buffer.from(name), customer)];
       return markers.map((marker) => `${marker} in ${relative(folder, path)}`);
     }),
   );
