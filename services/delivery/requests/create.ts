@@ -217,7 +217,8 @@ async function requesterFor(context: RequestContext, madeFor: MadeFor, { princip
 }
 
 async function readParent(context: RequestContext, ref: RequestRef, child: RequestRow): Promise<RequestRow> {
-  // An agent that works on the parent has not answered it, so its replies need no search. Listing the child checks the row.
+  // The parent's replies are not searched for its own agent. If one is stored but unread, the child counts as sent before it.
+  // The remembered row can be old, which the write that lists the child finds out.
   const known = recallRequest(context, ref);
   const now = Date.now();
   if (known?.agent === dotForm(child.sender) && now < known.expiresAt) {

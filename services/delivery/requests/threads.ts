@@ -31,7 +31,7 @@ import { isAnswered, isDelivered, lastOpenPhaseOf } from "./state.ts";
 
 const { openPerThread } = REQUEST_LIMITS;
 
-/** Call before a new request is stored. Throws if its thread is full, and returns whether that has no row yet. */
+/** Call before a new request is stored. Throws if its thread is full. Returns true if the request would be its first. */
 export async function checkThread(context: RequestContext, draft: RequestRow): Promise<boolean> {
   const thread = (await bucketOf(context, "records").read(threadKey(draft), ThreadRow))?.value;
   // A thread that is named after a request continues that request.
