@@ -171,6 +171,21 @@ describe("unacknowledged copies", () => {
     holds.stop();
   });
 
+  test("a reconnect renews at once those whose ack wait still runs, and does not delay the next renewal", async () => {
+    const { holds, sent, clock } = hands();
+    holds.track({ key: "old", same: "old" }, { subject: "r1", info }, "old");
+    clock.now = 50;
+    holds.track({ key: "new", same: "new" }, { subject: "r2", info }, "new");
+    holds.track({ key: "unclaimed", same: "unclaimed" }, { subject: "r3", info }, "unclaimed", { requiresTake: true });
+    clock.now = 65;
+    holds.repeatRenewals();
+    expect(sent).toEqual(["r2 +WPI"]);
+    clock.now = 71;
+    await vi.advanceTimersByTimeAsync(10);
+    expect(sent).toEqual(["r2 +WPI", "r2 +WPI"]);
+    holds.stop();
+  });
+
   test("a duplicate is settled once, with the first copy", () => {
     const { holds, sent } = hands();
     const hold = holds.track({ key: "k", same: "k" }, { subject: "r1", info }, "m");

@@ -38,6 +38,8 @@ export type Item = {
   readonly marker: string;
   /** The step that has sent it, and its place among that step's requests. */
   readonly origin?: string;
+  /** When its caller began to send it. A child has none. */
+  readonly sentAt?: number;
   readonly caller: Caller;
   readonly plan: Plan;
   readonly visits: Visit[];
@@ -139,7 +141,13 @@ export class Model {
 
   addItem(fields: Omit<Item, "marker" | "visits">): Item {
     const origin = `step ${this.step}, request ${this.items.filter((item) => item.origin.startsWith(`step ${this.step},`)).length}`;
-    const item = { ...fields, origin, marker: `${this.prefix}q${this.items.length}x-text`, visits: [] };
+    const item = {
+      ...fields,
+      origin,
+      sentAt: Date.now(),
+      marker: `${this.prefix}q${this.items.length}x-text`,
+      visits: [],
+    };
     this.items.push(item);
     return item;
   }

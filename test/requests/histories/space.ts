@@ -9,7 +9,7 @@ import { withDaemons } from "../../support/programs/cli.ts";
 import { recordedPid } from "../../support/spaces/local-space.ts";
 import { personaText } from "../../support/spaces/managed-space.ts";
 import { searchFolder } from "../erase/markers.ts";
-import { ACK_WAIT_MS, type HistoryVersion } from "./version.ts";
+import type { HistoryVersion } from "./version.ts";
 
 export type HistorySpace = Awaited<ReturnType<typeof startHistorySpace>>;
 
@@ -107,9 +107,8 @@ export async function startHistorySpace(version: HistoryVersion) {
     restartDelivery: shareNextRun(() => restart("delivery")),
     crashBroker: shareNextRun(() => restart("broker")),
     countKills: () => kills,
-    /** A holder renews a message when it has used up at most half of its acknowledgement wait. */
-    hadLongOutageSince: (time: number) =>
-      brokerOutages.some(({ from, to = Date.now() }) => to >= time && to - from >= ACK_WAIT_MS / 2),
+    hadOutageBetween: (start: number, end: number) =>
+      brokerOutages.some(({ from, to = Infinity }) => from <= end && to >= start),
     /** The model agents of all histories share a process, and a third crash gives a request up. */
     mayKillModelAgents: () => (modelAgentKills += 1) <= 2,
     hasKilledModelAgents: () => modelAgentKills > 0,

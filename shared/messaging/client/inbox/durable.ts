@@ -231,6 +231,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     disconnected: loop.disconnected,
     reconnected: () => {
       losses?.reconnected();
+      holds.repeatRenewals();
       loop.reconnected();
       flush();
     },

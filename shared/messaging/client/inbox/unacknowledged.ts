@@ -82,6 +82,8 @@ export type Holds = {
   /** The stream sequences of the held messages, and of those that were NAKed with a delay that is not over. */
   readonly sequences: () => Set<number>;
   readonly nakAll: () => void;
+  /** Call it after a reconnect, because the last renewals can have been lost with the connection. */
+  readonly repeatRenewals: () => void;
   /** Stops renewing. */
   readonly stop: () => void;
 };
@@ -290,6 +292,13 @@ export function createHolds(options: HoldsOptions): Holds {
     },
     nakAll: () => {
       for (const held of byIdentity.values()) settle(held, nakBody(0), false);
+    },
+    repeatRenewals: () => {
+      // A broker that has just started may not serve the durable yet, so these do not delay the timer's own.
+      for (const held of byIdentity.values()) {
+        if (held.unshown || !isAlive(held)) continue;
+        for (const { subject } of held.replies) options.publish(subject, AckBody.Progress);
+      }
     },
     stop: () => clearInterval(timer),
   };
