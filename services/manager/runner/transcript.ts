@@ -54,20 +54,27 @@ export function openTranscript(dir: string, secrets: readonly string[], ended?: 
     // Redact first, because a part of a secret might not be recognised.
     return shorten(redactor.redactWords(plain).trimEnd(), maxLength);
   };
-  const write = (entry: TranscriptEntry): void => {
-    if (ended?.aborted === true) return;
+  /** Writes as many of the entries as fit into the current file, and removes them from the list. */
+  const writeSome = (entries: TranscriptEntry[]): void => {
     if (bytes >= MAX_FILE_BYTES) {
       renameSync(path, join(dir, AgentFile.OlderTranscript));
       bytes = 0;
     }
-    // The leading line break separates the entry from one that a crash cut short.
-    const line = `\n${JSON.stringify(entry)}`;
-    appendFileSync(path, line, { mode: 0o600 });
-    bytes += Buffer.byteLength(line);
-    for (const listener of listeners) listener(entry);
+    const lines: string[] = [];
+    for (const entry of entries) {
+      // The leading line break separates the entry from one that a crash cut short.
+      const line = `\n${JSON.stringify(entry)}`;
+      lines.push(line);
+      bytes += Buffer.byteLength(line);
+      if (bytes >= MAX_FILE_BYTES) break;
+    }
+    appendFileSync(path, lines.join(""), { mode: 0o600 });
+    for (const entry of entries.splice(0, lines.length)) for (const listener of listeners) listener(entry);
   };
   const flush = (): void => {
-    for (const entry of pending.splice(0)) write({ ...entry, text: clean(entry.text) });
+    const entries = pending.splice(0).map((entry) => ({ ...entry, text: clean(entry.text) }));
+    if (ended?.aborted === true) return;
+    while (entries.length > 0) writeSome(entries);
   };
   const latestTurns = new LRUCache<string, () => EntrySubject>(upToEntries(MAX_TAGGED_THREADS));
   const runningTurns = new Set<() => EntrySubject>();

@@ -2,6 +2,7 @@
 import type { z } from "zod";
 import { CotalError, ErrorCode, badRequest } from "../../core/contract/errors.ts";
 import { formatPath, jsonLoss } from "../../core/contract/exact-json.ts";
+import { withFastPath } from "../../core/contract/hot-schema.ts";
 import { screenArgs } from "../contract/builtin.ts";
 import type { CompiledCommand } from "../contract/schema/contract.ts";
 import { type Parsed, parseIncoming, parseOutgoing } from "./user-schema/values.ts";
@@ -17,7 +18,7 @@ export async function parseArgs(command: Command, args: unknown): Promise<unknow
 
 /** Parses the arguments of a built-in command. Missing arguments count as `null`. */
 export function readArgs(shape: z.ZodType | undefined, args: unknown): unknown {
-  if (shape !== undefined) return argsOf(shape.safeParse(args ?? null));
+  if (shape !== undefined) return argsOf(withFastPath(shape).safeParse(args ?? null));
   if (args === undefined || args === null) return undefined;
   throw badRequest("this command takes no arguments", "omit args");
 }
@@ -38,7 +39,7 @@ export async function parseResult({ declaration, isUserDefined }: Command, data:
     if (data !== undefined && data !== null) throw invalidResult("data: the command declares no output");
     return data;
   }
-  const parsed = isUserDefined ? await parseOutgoing(output, data) : output.safeParse(data ?? null);
+  const parsed = isUserDefined ? await parseOutgoing(output, data) : withFastPath(output).safeParse(data ?? null);
   const issue = parsed.error?.issues[0];
   if (issue !== undefined) throw invalidResult(`${formatPath("data", issue.path)}: ${issue.code}`);
   if (!isUserDefined) return data;

@@ -12,6 +12,7 @@ import type { z } from "zod";
 import { kvKey } from "../../contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
+import { withFastPath } from "../../contract/hot-schema.ts";
 import { encodeJson, parseJson } from "../../contract/json.ts";
 import { type BucketKey, type SpaceNames, bucketStream, spaceNames } from "../../contract/names.ts";
 import { retryOnConflict } from "../errors.ts";
@@ -83,7 +84,7 @@ export class Bucket {
   /** Like `read`, but also returns `undefined` if the row does not match. */
   async readIfValid<T>(key: string, schema: z.ZodType<T>): Promise<TimedRow<T> | undefined> {
     const row = await this.get(key);
-    const value = row && schema.safeParse(row.value).data;
+    const value = row && withFastPath(schema).safeParse(row.value).data;
     return row === undefined || value === undefined ? undefined : { value, revision: row.revision, timeMs: row.timeMs };
   }
 
@@ -100,7 +101,7 @@ export class Bucket {
   /** Like `rows`, but skips those that do not match. The schema sees `undefined` for a delete marker. */
   async *scan<T>(schema: z.ZodType<T>, request: RowPageRequest): AsyncGenerator<Row<T> & { key: string }, void> {
     for await (const { key, seq, kind, data } of this.rows(request)) {
-      const parsed = schema.safeParse(kind === "marker" ? undefined : parseJson(data));
+      const parsed = withFastPath(schema).safeParse(kind === "marker" ? undefined : parseJson(data));
       if (parsed.success) yield { key, value: parsed.data, revision: seq };
     }
   }
@@ -172,7 +173,7 @@ export function bucketOf(context: BucketContext, bucket: BucketKey): Bucket {
 
 /** Validates a stored value. `key` names it in the error. */
 export function parseStored<T>(key: string, schema: z.ZodType<T>, value: unknown): T {
-  const parsed = schema.safeParse(value);
+  const parsed = withFastPath(schema).safeParse(value);
   if (parsed.success) return parsed.data;
   throw unreadableRowError(key);
 }
