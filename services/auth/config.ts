@@ -13,7 +13,7 @@ import {
 } from "../../shared/daemon/process/settings.ts";
 import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
 import { DEFAULT_MAX_IN_FLIGHT } from "./edge/callout.ts";
-import { DEFAULT_LIMIT_SIZES } from "./edge/connect-limits.ts";
+import { COMMAND_LINE_FACTOR, DEFAULT_LIMIT_SIZES } from "./edge/connect-limits.ts";
 import { DEFAULT_MAX_EXCHANGES } from "./edge/exchange.ts";
 import { MAX_CHAT_SLOTS } from "../../shared/identity/rows/chat-sessions.ts";
 import { DEFAULT_ALGORITHMS } from "./edge/idp.ts";
@@ -287,7 +287,7 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     env: "COTAL_AUTH_CONNECTS_PER_ACTOR",
     schema: perMinute,
     default: DEFAULT_LIMIT_SIZES.actor.perMinute,
-    doc: `Maximum connections per minute by one actor. ${RATE_NOTE}`,
+    doc: `Maximum connections per minute by one actor. A person's actor \`cli\` may make ${COMMAND_LINE_FACTOR} times as many, because every command connects. ${RATE_NOTE}`,
     example: "30",
   }),
   connectsPerOwner: setting({

@@ -9,10 +9,11 @@
  * 2. Memory is bounded. IPv6 addresses are grouped by /64, because one machine can own a whole /64.
  * 3. An attempt rejected by one limit is not charged to any other.
  */
+import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
 import { isPersonActor } from "../../../shared/identity/contract/person-actor.ts";
 import { isIPv6 } from "node:net";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
-import { type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
+import { type Buckets, type Rate, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 
 export type LimitSizes = {
   readonly actor: Rate;
@@ -31,6 +32,9 @@ export const DEFAULT_LIMIT_SIZES: LimitSizes = {
   keys: 10_000,
 };
 
+/** Every `cotal` command connects, so a person's script needs this many times the allowance of a program that stays connected. */
+export const COMMAND_LINE_FACTOR = 10;
+
 export type ExceededLimit = { readonly limit: "actor" | "owner" | "host"; readonly retryAfterSeconds: number };
 
 export type ConnectLimits = {
@@ -46,12 +50,16 @@ export type ConnectLimits = {
 const ownerKey = (who: Principal): string => (isPersonActor(who.actor) ? dotForm(who) : who.owner);
 
 export function createConnectLimits(sizes: LimitSizes, now: () => number): ConnectLimits {
-  const actors = createBuckets(sizes.actor, sizes.keys, now);
+  const { burst, perMinute } = sizes.actor;
+  const commandLineRate = { burst: burst * COMMAND_LINE_FACTOR, perMinute: perMinute * COMMAND_LINE_FACTOR };
+  const commandLines = createBuckets(commandLineRate, sizes.keys, now);
+  const otherActors = createBuckets(sizes.actor, sizes.keys, now);
+  const actorsLike = ({ actor }: Principal): Buckets => (actor === PERSON_ACTOR ? commandLines : otherActors);
   const owners = createBuckets(sizes.owner, sizes.keys, now);
   const hosts = createBuckets(sizes.host, sizes.keys, now);
 
   function limited(who: Principal): ExceededLimit | undefined {
-    const actor = actors.wait(dotForm(who));
+    const actor = actorsLike(who).wait(dotForm(who));
     if (actor > 0) return { limit: "actor", retryAfterSeconds: actor };
     const owner = owners.wait(ownerKey(who));
     return owner > 0 ? { limit: "owner", retryAfterSeconds: owner } : undefined;
@@ -62,7 +70,7 @@ export function createConnectLimits(sizes: LimitSizes, now: () => number): Conne
     chargePrincipal: (who) => {
       const exceeded = limited(who);
       if (exceeded !== undefined) return exceeded;
-      actors.take(dotForm(who));
+      actorsLike(who).take(dotForm(who));
       owners.take(ownerKey(who));
       return undefined;
     },

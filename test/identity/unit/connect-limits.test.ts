@@ -10,3 +10,11 @@ test("admitted people do not use up their publisher's allowance, but its other a
   expect(people.map(exceededBy)).toEqual([undefined, undefined, undefined]);
   expect(["one", "two", "three"].map(exceededBy)).toEqual([undefined, undefined, "owner"]);
 });
+
+test("by default a person's commands may connect 300 times at once, and then leave room for that person's agents", () => {
+  const limits = createConnectLimits(DEFAULT_LIMIT_SIZES, () => 0);
+  const admitted = (actor: string) =>
+    Array.from({ length: 1000 }, () => limits.chargePrincipal({ owner: "ann", actor })).filter((limit) => !limit)
+      .length;
+  expect([admitted("cli"), admitted("agent")]).toEqual([300, 30]);
+});
