@@ -10,16 +10,3 @@ export function countConnectionChanges(nc: NatsConnection): () => number {
   void count();
   return () => changes;
 }
-
-/** Returns a function that gives the time since which the connection has been up, in epoch milliseconds. */
-export function watchConnectedAt(nc: NatsConnection): () => number {
-  let connectedAt = Date.now();
-  const watch = async (): Promise<void> => {
-    for await (const { type } of nc.status()) {
-      if (type === "disconnect") connectedAt = Infinity;
-      else if (type === "reconnect") connectedAt = Date.now();
-    }
-  };
-  void watch();
-  return () => connectedAt;
-}

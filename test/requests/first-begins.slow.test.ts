@@ -82,6 +82,22 @@ test("a broker that has forgotten a delivery makes it again, and no second holde
   expect([(await request.result()).text, (await later.result()).text]).toEqual(["from the first", "from the second"]);
 });
 
+test("a request from before the service's connection is taken, because the broker may have crashed since", async () => {
+  const sender = await actor();
+  const takenRoles: string[] = [];
+  sender.onItem(({ notice }) => void (notice && takenRoles.push(notice.role)));
+  await sender.request({ role: "earlier" }, "work");
+  await space.delivery.kill();
+  space.delivery.restart();
+  await sender.request({ role: "later" }, "work");
+
+  const later = await slowHolder("later");
+  await expect.poll(() => later.started, POLL).toEqual(["work"]);
+  const earlier = await slowHolder("earlier");
+  await expect.poll(() => earlier.started, POLL).toEqual(["work"]);
+  await expect.poll(() => takenRoles, POLL).toEqual(["earlier"]);
+});
+
 test("of requests that open one thread together, only one is sent, and the others follow it to its holder", async () => {
   const [sender, holders] = [await actor(), [await actor("threaded"), await actor("threaded")]];
   let [running, mostRunning] = [0, 0];

@@ -75,9 +75,10 @@ export type RequestContext = {
   readonly lookup: Lookup;
   /** Its result changes whenever the broker may have lost messages. */
   readonly connectionChanges: () => number;
-  readonly connectedAt: () => number;
   /** Sequences that are lower than those of all messages that are stored from now on. */
   readonly recentSequences: () => Promise<RequestRow["after"]>;
+  /** The first of those since the connection last changed. Later messages have not been through a crash of the broker. */
+  readonly firstSequences: () => Promise<RequestRow["after"]>;
   /** See `lifecycles.ts`. */
   readonly readLifecycles: (pattern: string) => Promise<readonly Lifecycle[]>;
   /** Of requests, it has only the open ones. */

@@ -55,7 +55,7 @@ async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Ag
   const request = recallRequest(context, args) ?? (await readRequestByRef(context, args));
   if (request === undefined || request.end !== undefined || request.moves !== undefined) return undefined;
   // A broker that has crashed since can make a first delivery twice, and only the take knows of another holder's take.
-  if (beginIfFirst === true && request.createdAt <= context.connectedAt()) return undefined;
+  if (beginIfFirst === true && request.after.task < (await context.firstSequences()).task) return undefined;
   return op === "check" && replySeq !== undefined
     ? endWithOwnReply(context, request, replySeq, me)
     : beginFirst(context, request, me);

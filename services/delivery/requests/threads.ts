@@ -84,7 +84,10 @@ async function withdrawRoute(
 ): Promise<RequestRow> {
   const { opensConversation, messageId, unsent } = request;
   if (opensConversation !== true || unsent === undefined || thread?.openedBy === messageId) return request;
-  return (await apply(context, request, { kind: "route-withdrawn" })).row;
+  const { row } = await apply(context, request, { kind: "route-withdrawn" });
+  // Only the earlier row shows that it had used one of its caller's turns.
+  context.fairness.releaseAfter(request);
+  return row;
 }
 
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */

@@ -4,16 +4,13 @@ import { waitSettled } from "../../../shared/core/async/wait.ts";
 import type { BegunRequest } from "../anycast/untaken.ts";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
 import type { ConversationArgs, ConversationPage } from "../../../shared/requests/contract/conversations.ts";
 import type { OwnStateAnswer, OwnStateArgs } from "../../../shared/requests/contract/own-state.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
-import type { RequestRow } from "../../../shared/requests/rows.ts";
-import { countConnectionChanges, watchConnectedAt } from "../connection-count.ts";
+import { countConnectionChanges } from "../connection-count.ts";
 import { createKeyedBatches } from "../../../shared/core/async/keyed-batches.ts";
 import { createTaskListings } from "./a2a-listing/listings.ts";
 import { handleRequest } from "./command.ts";
@@ -38,6 +35,7 @@ import { QuickStarts } from "./quick-starts.ts";
 import { findBeginning } from "./recipient.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
+import { createSequenceReader } from "./sequences.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
 import { startErasure } from "./erase/command.ts";
 import { createTotals, keepCounting } from "./totals/totals.ts";
@@ -80,7 +78,6 @@ export function trackRequests(
   const { store, telemetry } = options;
   const records = bucketOf({ store, space }, "records");
   const connectionChanges = countConnectionChanges(store);
-  const sequences = createRecentReads(() => lastSequences(store, space));
   const cursorStore = { nc: store, records, connectionChanges, signal: stopSignal(scope) };
   const open = new OpenRequests(cursorStore);
   const roleLimits = createRoleLimitsStore(records, () => context.fairness.releaseAll());
@@ -92,8 +89,7 @@ export function trackRequests(
     replies: createReplyIndex(store, space, connectionChanges),
     lookup: createLookup(cursorStore, space, telemetry.onError),
     connectionChanges,
-    connectedAt: watchConnectedAt(store),
-    recentSequences: () => sequences.get(String(connectionChanges())),
+    ...createSequenceReader(store, space, connectionChanges),
     readLifecycles: createLifecycleReader(bucketOf({ store, space }, "acl")),
     rows: createRowMemory(connectionChanges, 8 * MEBI),
     threadRows: createRowMemory(connectionChanges, MEBI),
@@ -148,10 +144,4 @@ export function trackRequests(
     },
     roleLimits,
   };
-}
-
-async function lastSequences(store: NatsConnection, space: string): Promise<RequestRow["after"]> {
-  const names = spaceNames(space);
-  const [dm, task] = await Promise.all([streamState(store, names.dm), streamState(store, names.task)]);
-  return { dm: dm.lastSeq, task: task.lastSeq };
 }

@@ -32,12 +32,12 @@ const markersIn = (bytes: Buffer, customer: string): string[] =>
 const distinct = (found: string[]): string[] => [...new Set(found)].toSorted();
 
 /** A running agent can remove its journal at any time. */
-function readUnlessRemoved(path: string): Buffer {
+export function unlessRemoved<T>(read: () => T[]): T[] {
   try {
-    return readFileSync(path);
+    return read();
   } catch (error) {
-    if (error.code !== "ENOENT") throw error;
-    return Buffer.alloc(0);
+    if (error.code === "ENOENT") return [];
+    throw error;
   }
 }
 
@@ -47,7 +47,8 @@ export function searchFolder(folder: string, customer: string): string[] {
   return distinct(
     files.flatMap(({ parentPath, name }) => {
       const path = join(parentPath, name);
-      const markers = [...markersIn(readUnlessRemoved(path), customer), ...markersIn(Buffer.from(name), customer)];
+      const inContent = unlessRemoved(() => markersIn(readFileSync(path), customer));
+      const markers = [...inContent, ...markersIn(Buffer.from(name), customer)];
       return markers.map((marker) => `${marker} in ${relative(folder, path)}`);
     }),
   );

@@ -8,7 +8,7 @@ import { runInProcess } from "../../support/programs/cli-in-process.ts";
 import { withDaemons } from "../../support/programs/cli.ts";
 import { recordedPid } from "../../support/spaces/local-space.ts";
 import { personaText } from "../../support/spaces/managed-space.ts";
-import { searchFolder } from "../erase/markers.ts";
+import { searchFolder, unlessRemoved } from "../erase/markers.ts";
 import type { HistoryVersion } from "./version.ts";
 
 export type HistorySpace = Awaited<ReturnType<typeof startHistorySpace>>;
@@ -138,15 +138,6 @@ function searchDaemonsFiles(state: string, folder = state): string[] {
     );
     return [...new Set(markers)].map((marker) => `${marker} in ${relative(state, path)}`);
   });
-}
-
-function unlessRemoved<T>(read: () => T[]): T[] {
-  try {
-    return read();
-  } catch (error) {
-    if (error.code === "ENOENT") return [];
-    throw error;
-  }
 }
 
 /** Callers share a run that starts after their calls, so that the histories together need few of them. */
