@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readOptional } from "../../../services/manager/runner/files.ts";
 import { THREAD_AGENT, promptsIn } from "../../support/agents/thread-agent.ts";
+import { startModel } from "../../support/models/stand-in.ts";
 import { sourceFile } from "../../support/programs/programs.ts";
 import { type ManagedSpace, sigkill } from "../../support/spaces/managed-space.ts";
 
@@ -39,6 +40,25 @@ async function managed(space: ManagedSpace, agent: "acp" | "program", victims: V
   const { role, cwd, ...rest } = newRole(space);
   const command = JSON.stringify(agent === "acp" ? THREAD_AGENT : [process.execPath, ...PROGRAM]);
   space.writePersona(role, `agent: ${agent}`, `command: ${command}`, `role: ${role}`, `cwd: ${cwd}`);
+  return { ...(await spawnHolder(space, role, victims)), ...rest };
+}
+
+async function modelAgent(space: ManagedSpace, victims: Victims): Promise<Holder> {
+  const { role } = newRole(space);
+  const releases = new Map<string, PromiseWithResolvers<void>>();
+  const releaseOf = (name: string) => releases.getOrInsertComputed(name, () => Promise.withResolvers());
+  const model = await startModel(({ question }) => releaseOf(question.split(" ")[1]).promise.then(() => "done"));
+  space.defer(async () => model.stop());
+  space.writePersona(role, "agent: model", `url: ${model.url}`, "model: any", `role: ${role}`);
+  return {
+    ...(await spawnHolder(space, role, victims)),
+    starts: (name) => model.calls.filter(({ question }) => question === `hold ${name}`).length,
+    release: (name) => releaseOf(name).resolve(),
+  };
+}
+
+/** The persona has the role's name. */
+async function spawnHolder(space: ManagedSpace, role: string, victims: Victims) {
   const { owner } = await space.agents.spawn({ persona: role });
   const kill = async (): Promise<void> => {
     const { runnerPid, pid } = await space.agents.get(role);
@@ -48,7 +68,7 @@ async function managed(space: ManagedSpace, agent: "acp" | "program", victims: V
   const stop = async (): Promise<void> => {
     await space.agents.despawn(role);
   };
-  return { role, address: `${owner}.${role}`, ...rest, kill, stop };
+  return { role, address: `${owner}.${role}`, kill, stop };
 }
 
 /** An SDK program that runs outside a manager. `start` adds a process of the same actor. */
@@ -86,6 +106,8 @@ export const KILLS = {
   acp_runner: (space) => managed(space, "acp", ["runner"]),
   /** As when the manager's container is killed. */
   manager_and_acp: (space) => managed(space, "acp", ["manager", "runner", "program"]),
+  model_process: (space) => modelAgent(space, ["runner"]),
+  manager_and_model: (space) => modelAgent(space, ["manager", "runner"]),
   program: (space) => managed(space, "program", ["program"]),
   manager_and_program: (space) => managed(space, "program", ["manager", "runner", "program"]),
   unmanaged_program: unmanagedProgram,
