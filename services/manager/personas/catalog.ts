@@ -62,17 +62,18 @@ export function createCatalog(
   host: CatalogHost & { readonly teamPersonas?: string | undefined },
 ): Catalog {
   // Another container writes `teamPersonas`, so the manager's migrations cannot convert its files.
-  const files = (): Entry[] =>
-    directories.flatMap((folder) => filesIn(folder, folder === host.teamPersonas ? parseLenientPersona : parsePersona));
+  const parserOf = (folder: string): Parser => (folder === host.teamPersonas ? parseLenientPersona : parsePersona);
+  const files = (wanted?: string): Entry[] =>
+    directories.flatMap((folder) => filesIn(folder, parserOf(folder), wanted));
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = (owner: string, defined: readonly Entry[], wanted?: string): Entry[] => {
-    const entries = [...files(), ...defined].filter(
+    const entries = [...files(wanted), ...defined].filter(
       (entry) =>
         (wanted === undefined
           ? !entry.name.startsWith(CANDIDATE_PREFIX) && !DO_COPY.test(entry.name)
           : entry.name === wanted) && describe(entry, owner, false) !== undefined,
     );
-    return entries.filter((entry) => entry === entries.find(({ name }) => name === entry.name));
+    return [...Map.groupBy(entries, ({ name }) => name).values()].flatMap((namesakes) => namesakes.slice(0, 1));
   };
   const definedBy = async (owner: string): Promise<Entry[]> =>
     ((await state.personas(owner).read())?.personas ?? []).map(({ name, text }) => definedEntry(name, text));
@@ -116,14 +117,13 @@ const definedEntry = (name: string, text: string): Entry => ({
 /** Loads a definition that came with a spawn. */
 export const loadDefinition = (name: string, text: string): LoadedPersona => load(definedEntry(name, text));
 
-function filesIn(directory: string, parse: Parser): Entry[] {
+function filesIn(directory: string, parse: Parser, wanted?: string): Entry[] {
   if (!existsSync(directory)) return [];
   const entries = readdirSync(directory).flatMap((fileName): Entry[] => {
     const name = toPersonaName(PERSONA_FILE.exec(fileName)?.[1] ?? "");
+    if (name === undefined || name !== (wanted ?? name)) return [];
     const file = join(directory, fileName);
-    return name === undefined
-      ? []
-      : [{ name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES), parse }];
+    return [{ name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES), parse }];
   });
   // `a-b.md` takes precedence over `a.b.md`, which has the same name.
   const isRenamed = ({ name, file }: Entry): number => Number(file !== join(directory, `${name}.md`));
