@@ -57,6 +57,7 @@ const CLERK = defineCluster({
     { name: "wait", ...read, input: Any, output: Any },
     { name: "fail", ...read, input: Any, output: Any },
     { name: "crash", ...read, input: Any, output: Any },
+    { name: "abort", ...read, input: Any, output: Any },
     { name: "huge", ...read, input: Any, output: Any },
     { name: "deep", ...read, input: Any, output: z.unknown() },
   ],
@@ -81,6 +82,7 @@ const handlers = handlersOf(CLERK, {
       new CotalError(ErrorCode.Conflict, "somebody was first", { next: "read it", outcome: Outcome.NotExecuted }),
     ),
   crash: () => Promise.reject(new TypeError("a fault")),
+  abort: async () => AbortSignal.abort().throwIfAborted(),
   huge: () => Promise.resolve({ text: "x".repeat(2_000_000) }),
   deep: () => Promise.resolve(JSON.parse(`${"[".repeat(20_000)}${"]".repeat(20_000)}`) as unknown),
 });
@@ -298,6 +300,10 @@ describe("call outcomes", () => {
 
   test("a fault of the server is internal, and its outcome unknown", async () => {
     expect(await failure(call("clerk", "crash", {}))).toMatchObject({ code: "internal", outcome: "unknown" });
+  });
+
+  test("work that a stopping server has aborted is a temporary failure", async () => {
+    expect(await failure(call("clerk", "abort", {}))).toMatchObject({ code: "unavailable", outcome: "unknown" });
   });
 
   test("an answer that is too large is a named refusal that says the command ran", async () => {

@@ -1,5 +1,7 @@
 /** Repeats a call of an erasure if its daemon restarts. The call's deadline is ten minutes, and a crash sends no reply. */
 import { pause } from "../../../shared/core/async/wait.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { isLive, readInstances } from "../../../shared/endpoints/client/registry.ts";
 
@@ -20,6 +22,10 @@ export const repeatingAfterRestart =
           whenAnotherHasStarted(call, endpoint, processes ?? [], ended.signal),
         ]);
         if (result !== undefined) return result;
+      } catch (thrown) {
+        // A daemon that is only reopening the space stays the same process, and says that it has stopped.
+        if (!isCode(thrown, ErrorCode.Unavailable) || thrown.outcome !== Outcome.Unknown) throw thrown;
+        await pause(POLL_MS, undefined);
       } finally {
         ended.abort();
       }

@@ -114,9 +114,21 @@ export async function handleEndpointRequest(
         : await run(responder, command, checked, subject.target?.mode, progress);
     return toResult(id, replyExpected, data);
   } catch (thrown) {
-    const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? toCotalError(thrown);
+    const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? daemonErrorOf(thrown);
     return toResult(id, replyExpected, errorAtStage(error, progress.stage));
   }
+}
+
+/** A daemon aborts its work when it stops or reopens a space, for example after a crash of the broker. That is temporary. */
+function daemonErrorOf(thrown: unknown): CotalError {
+  const error = toCotalError(thrown);
+  const isAborted =
+    error.code === ErrorCode.Internal && error.cause instanceof Error && error.cause.name === "AbortError";
+  if (!isAborted) return error;
+  return new CotalError(ErrorCode.Unavailable, "the service was restarting, and stopped working on the command", {
+    next: "try again shortly",
+    cause: error.cause,
+  });
 }
 
 const isRepeatable = ({ compiled: { document } }: ServedCommand): boolean => document.effect === "read";
