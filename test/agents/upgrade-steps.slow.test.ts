@@ -58,6 +58,21 @@ test.each([
   expect((await stepsOf({ ".env": line })).split("\n")).toEqual([expect.stringContaining(step)]);
 });
 
+test.each([
+  [
+    "services: {auth: {environment: {COTAL_AUTH_FACE_PORT: 7490}}}",
+    /^COTAL_AUTH_FACE_PORT in own.yml .*LOOPBACK_PORT$/,
+  ],
+  ["services: {auth: {environment: !override [COTAL_AUTH_ROLES=plane]}}", /^COTAL_AUTH_ROLES in own.yml .*primary$/],
+  ['services: {auth: {environment: {COTAL_AUTH_FACE: "${FACE}"}}}', /^COTAL_AUTH_FACE in own.yml .*LOOPBACK$/],
+  ["manager:\n  env:\n    COTAL_MANAGER_EXECUTION: none", /^COTAL_MANAGER_EXECUTION in own.yml .*forward$/],
+  ["env: {COTAL_IDP_ISSUER: https://example.com}", /^$/],
+  ['services: {cli: {environment: {COTAL_STRICT: "${COTAL_STRICT:-true}", COTAL_BROKER_SYNC: null}}}', /^$/],
+  ["env: {COTAL_STRICT: true} # COTAL_AUTH_FACE: 1", /^$/],
+])("the Compose file or Helm values %j get exactly their step", async (text, step) => {
+  expect(await stepsOf({ "own.yml": text, ".env": "COTAL_IDP_REQUIRED_CLAIMS=groups=staff" })).toMatch(step);
+});
+
 const scheduled = (source: string, more = "") => ({
   "cotal.yaml": `${HEAD}schedules: {nightly: {workflow: flow.js, cron: "0 3 * * *"${more}}}`,
   "flow.js": source,

@@ -1,4 +1,4 @@
-/** The steps of docs/releases/0.10.0.md for the settings in a `.env`. No message has a value, which could be a secret. */
+/** The steps of docs/releases/0.10.0.md for settings, as in a `.env`. No message has a value, which could be a secret. */
 import type { UpgradeStep } from "../../extension.ts";
 
 type Settings = NodeJS.Dict<string>;
@@ -64,8 +64,10 @@ const RULES: readonly Rule[] = [
   },
 ];
 
-export const settingSteps = (settings: Settings): UpgradeStep[] =>
+/** `others` are the settings of the deployment's other files, on which a step can depend. */
+export const settingSteps = (settings: Settings, file = ".env", others: Settings = {}): UpgradeStep[] =>
   RULES.flatMap(({ name, applies, message, next }) => {
     const value = settings[name];
-    return value && (applies?.(value, settings) ?? true) ? { message: `${name} in .env ${message}`, next } : [];
+    const isDue = value && (applies?.(value, { ...others, ...settings }) ?? true);
+    return isDue ? { message: `${name} in ${file} ${message}`, next } : [];
   });

@@ -14,6 +14,7 @@ import { readIfThere, tryListFolder, unlessFailing } from "../../../../shared/co
 import { DATA_FORMAT } from "../../../../shared/daemon/migrations/versions.ts";
 import { launcherPaths, readSavedSettings } from "../../../../shared/local/state-folder.ts";
 import { settingSteps } from "../../../deployment/migrations/setting-steps.ts";
+import { yamlSettings } from "../../../deployment/migrations/yaml-settings.ts";
 import { type UpgradeStep, application } from "../../../extension.ts";
 
 type Rule<T> = UpgradeStep & { readonly applies: (subject: T) => boolean };
@@ -136,12 +137,14 @@ export async function upgradeSteps(file: string, loaded?: Team): Promise<Upgrade
     .filter((name) => /^(?!readme\.|\.).+\.md$/i.test(name) && !ofTeam.has(name))
     .flatMap((name) => orReport(() => readPersonaFile(join(folder, PERSONA_FOLDER, name)).persona) ?? []);
   const personas = [...(team?.personas ?? []), ...others];
-  const settings = orReport(() => parseEnv(readIfThere(join(folder, ".env")) ?? "")) ?? {};
+  const dotEnv = orReport(() => parseEnv(readIfThere(join(folder, ".env")) ?? "")) ?? {};
+  const settingsByFile = [[".env", dotEnv] as const, ...yamlSettings(folder)];
+  const allSettings = Object.fromEntries(settingsByFile.flatMap(([, settings]) => Object.entries(settings)));
   const ofApplication = await application?.upgradeSteps();
   const steps = [
     ...applyRules(PERSONA_RULES, new Map(personas.map((persona) => [defaultAgentName(persona.name), persona]))),
     ...(team === undefined ? [] : [...callerSteps(file, team), ...applyRules(WORKFLOW_RULES, workflowsOf(team))]),
-    ...settingSteps(settings),
+    ...settingsByFile.flatMap(([name, settings]) => settingSteps(settings, name, allSettings)),
     ...(orReport(() => ofApplication?.(file)) ?? []),
   ];
   // The team file and the folder can have the same broken persona.
