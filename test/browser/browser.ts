@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import axe from "axe-core";
-import { type Browser, type Locator, type Page, chromium } from "playwright-core";
+import { type Browser, type Frame, type Locator, type Page, chromium } from "playwright-core";
 import { longOnly } from "../support/harness/long-only.ts";
 
 const WAIT_MS = 60_000;
@@ -46,10 +46,17 @@ export async function expectText(page: Page, selector: string, text: string | Re
   try {
     await page.locator(selector, { hasText: text }).first().waitFor();
   } catch (cause) {
-    throw new Error(`${selector} never showed ${String(text)}. The page shows:\n${await page.innerText("body")}`, {
+    throw new Error(`${selector} never showed ${String(text)}. ${page.url()} shows:\n${await page.innerText("body")}`, {
       cause,
     });
   }
+}
+
+/** A headless browser's tabs are always visible, so this only makes the page or frame believe otherwise. */
+export async function setHidden(subject: Page | Frame, isHidden: boolean): Promise<void> {
+  await subject.evaluate(`
+    Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));`);
 }
 
 export async function sendMessage(page: Page, text: string): Promise<void> {

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
 import type { Page, Request } from "playwright-core";
 import { expect, onTestFinished, test } from "vitest";
-import { expectText } from "../browser.ts";
+import { expectText, setHidden } from "../browser.ts";
 import { numbered } from "../sizes.ts";
 import { alice, headersOf, page, space, statusOf } from "./shared.ts";
 
@@ -71,9 +71,7 @@ export function streamCases(): void {
     await expectText(page, ".message", "third");
     for (const isHidden of [true, false]) {
       const told = page.waitForResponse((response) => response.request().postDataJSON()?.isHidden === isHidden);
-      await page.evaluate(`
-        Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
-        document.dispatchEvent(new Event("visibilitychange"));`);
+      await setHidden(page, isHidden);
       expect((await told).status()).toBe(200);
     }
   });
