@@ -4,8 +4,8 @@
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
 
-/** `state` is `Lax` because it must accompany the redirect from the identity provider. */
-const SAME_SITE = { session: "Strict", state: "Lax" } as const;
+/** `state` and `failure` are `Lax` because they are used during the redirect from the identity provider. */
+const SAME_SITE = { session: "Strict", state: "Lax", failure: "Lax" } as const;
 type Kind = keyof typeof SAME_SITE;
 
 const isSecure = (origin: string): boolean => origin.startsWith("https:");

@@ -17,7 +17,13 @@ import {
 } from "../../shared/local/sign-in/oidc/provider.ts";
 import { isDue } from "../../shared/local/sign-in/oidc/renew.ts";
 import { selectProvider } from "../../cli/identity/oidc/select-provider.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
+import {
+  type CotalError,
+  ErrorCode,
+  badRequest,
+  notExecuted,
+  toCotalError,
+} from "../../shared/core/contract/errors.ts";
 import { readCookie, setCookie } from "./cookies.ts";
 import { type Logins, newSecret, signedOutError } from "./logins.ts";
 
@@ -31,6 +37,19 @@ const LOGIN_MS = 12 * 3_600_000;
 export function addProviderSignIn(app: FastifyInstance, logins: Logins, { space, exchange, origin }: Options): void {
   const attempts = new LRUCache<string, Attempt>({ max: 10_000, ttl: ATTEMPT_MS });
   const providers = new LRUCache<string, Provider>({ max: 1, ttl: ATTEMPT_MS, fetchMethod: findProvider });
+  const failures = new LRUCache<string, CotalError>({ max: 1000, ttl: ATTEMPT_MS });
+
+  // The sign-in page shows the reason. A cookie names it, because a URL would let anyone put their own text there.
+  const errorHandler = (thrown: unknown, _request: unknown, reply: FastifyReply): void => {
+    const id = newSecret();
+    failures.set(id, toCotalError(thrown));
+    setCookie(reply, origin(), "failure", id);
+    reply.redirect("/#failed");
+  };
+
+  app.post("/api/signInFailure", async (request) => {
+    throw failures.get(readCookie(request, origin(), "failure")) ?? badRequest("the sign-in failed");
+  });
 
   app.get("/sign-in", { errorHandler }, async (_request, reply) => {
     const provider = await providers.forceFetch(exchange);
@@ -63,11 +82,6 @@ export function addProviderSignIn(app: FastifyInstance, logins: Logins, { space,
     void login.session.closed.then(() => clearTimeout(expiry));
     return reply.redirect(`/${logins.newLink(login)}`);
   });
-}
-
-function errorHandler(thrown: unknown, _request: unknown, reply: FastifyReply): void {
-  const { message, next = "open the console and try again" } = toCotalError(thrown);
-  reply.code(403).type("text/plain; charset=utf-8").send(`Cannot sign in: ${message}\nNext: ${next}\n`);
 }
 
 async function findProvider(exchange: string): Promise<Provider> {

@@ -5,30 +5,38 @@ import "./application.ts";
 import { type Failure, type Me, isSignedIn, post, redeemLink } from "./data/api.ts";
 import { reloadAll, useLive, useQuery } from "./data/live.ts";
 import { startRouter } from "./data/router.ts";
+import { createStore } from "./data/store.ts";
 import logo from "./logo.svg";
 import { Shell } from "./shell.tsx";
 import { Loaded, Problem } from "./ui/elements.tsx";
 
-function App({ linkError }: { linkError: Failure | undefined }): VNode {
+/** Why the sign-in that opened this page failed. It is dropped if an earlier sign-in turns out to be valid. */
+const signInError = createStore<Failure | undefined>(undefined);
+
+function App(): VNode {
+  const error = signInError.use();
   const hasLogin = isSignedIn.use();
   // The link is for a different actor than the one that this browser is signed in as.
-  if (linkError?.code === "conflict") {
+  if (error?.code === "conflict") {
     return (
       <main class="sign-in card stack">
         <h1>You are already signed in</h1>
-        <Problem error={linkError} />
+        <Problem error={error} />
         <a class="button" href="/" target="_self">
           Back to the console
         </a>
       </main>
     );
   }
-  return hasLogin ? <SignedIn /> : <SignIn error={linkError} />;
+  return hasLogin ? <SignedIn /> : <SignIn error={error} />;
 }
 
 function SignedIn(): VNode {
   const live = useQuery("me", {}, ["connection", "people", "erasures"]);
   useReloadAfterErasure(live.data);
+  useLayoutEffect(() => {
+    if (live.data !== undefined) signInError.set(undefined);
+  }, [live.data]);
   return <Loaded live={live}>{(me) => <Shell key={me.id} me={me} />}</Loaded>;
 }
 
@@ -50,7 +58,8 @@ function SignIn({ error }: { error: Failure | undefined }): VNode {
       <h1>Sign in to Cotal</h1>
       <Problem error={error} />
       {localStorage.getItem("key") !== null && <p>Your session has ended, or your access was removed.</p>}
-      {options.data?.provider === true ? (
+      <Problem error={options.error} />
+      {options.data?.provider === true && (
         <a
           class="button primary"
           href="/sign-in"
@@ -59,7 +68,8 @@ function SignIn({ error }: { error: Failure | undefined }): VNode {
         >
           Sign in with your identity provider
         </a>
-      ) : (
+      )}
+      {options.data?.provider === false && (
         <>
           <p class="muted">Run this command and open the one-time link that it prints:</p>
           <pre>cotal console</pre>
@@ -72,9 +82,6 @@ function SignIn({ error }: { error: Failure | undefined }): VNode {
 }
 
 document.documentElement.dataset["theme"] = localStorage.getItem("theme") ?? "";
-const linkError = await redeemLink().then(
-  () => undefined,
-  (error: Failure) => error,
-);
+await redeemLink().catch(signInError.set);
 startRouter();
-render(<App linkError={linkError} />, document.body);
+render(<App />, document.body);

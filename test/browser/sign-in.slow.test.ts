@@ -46,8 +46,8 @@ async function openSharedConsole(cleanup: AsyncDisposableStack, idp: IdentityPro
     env: { COTAL_SERVERS: space.url, COTAL_CONSOLE_PORT: "0", COTAL_CONSOLE_EXCHANGE: `http://${exchange}` },
   });
   const { url } = cleanup.adopt(await startConsole(values, await loadAssets()), ({ close }) => close());
-  const page = await openPage(cleanup.use(await launchBrowser()), url, []);
-  return { page, url };
+  const browser = cleanup.use(await launchBrowser());
+  return { browser, page: await openPage(browser, url, []), url };
 }
 
 test("a person who cancels at the provider stays out, and one who signs in on its pages returns to the same view", async () => {
@@ -61,13 +61,14 @@ test("a person signs in at the identity provider, has an expired token renewed, 
   await using cleanup = new AsyncDisposableStack();
   const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 1 }), stop);
   delayFirstToken(idp);
-  const { page, url } = await openSharedConsole(cleanup, idp);
+  const { browser, page, url } = await openSharedConsole(cleanup, idp);
   await expectText(page, "a[href='/sign-in']", "Sign in with your identity provider");
 
   // Another client fills in the provider's pages, so that it can try the callback first.
   const redirect = await page.request.get("/sign-in", { maxRedirects: 0 });
   const { url: callback } = await followPages(redirect.headers()["location"] ?? "", { login: "carol" });
-  expect(await (await fetch(callback)).text()).toContain("started in another browser");
+  const other = await openPage(browser, callback, []);
+  await expectText(other, ".sign-in [role=alert]", "started in another browser");
   await page.goto(callback);
   await expectText(page, ".account", "Acting as cli");
   expect(idp.granted).toEqual(["authorization_code", "refresh_token"]);
@@ -76,7 +77,27 @@ test("a person signs in at the identity provider, has an expired token renewed, 
   const status = async (): Promise<number> =>
     (await page.request.post("/api/me", { data: {}, headers: { origin: url, "x-console-key": key } })).status();
   expect(await status()).toBe(200);
+  // The browser's history still has the used callback.
+  await page.goto(callback);
   await click(page, "Sign out");
   await expectText(page, "h1", "Sign in to Cotal");
+  expect(await page.getByRole("alert").count()).toBe(0);
   expect(await status()).toBe(401);
+});
+
+test("the sign-in page says that the provider is down, and suggests no command while it loads", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT] }), stop);
+  const { page } = await openSharedConsole(cleanup, idp);
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
+  await page.route("**/api/signInOptions", (route) => released.then(() => route.continue()));
+  await page.reload();
+  expect(await page.innerText("main")).toBe("Sign in to Cotal");
+  release();
+  await page.unrouteAll({ behavior: "wait" });
+
+  idp.intercept = (_request, response) => Boolean(response.writeHead(503).end());
+  await page.getByRole("link", { name: "Sign in with your identity provider" }).click();
+  await expectText(page, ".sign-in [role=alert]", "Cannot reach the identity provider");
+  await expectText(page, "a[href='/sign-in']", "Sign in with your identity provider");
 });

@@ -66,13 +66,14 @@ export async function* readLines<T>({ body }: Response): AsyncGenerator<T> {
   }
 }
 
-/** Signs in with the one-time link in the address bar, if there is one. */
+/** Signs in with the one-time link in the address bar, if there is one. After a failed sign-in, rejects with its reason. */
 export async function redeemLink(): Promise<void> {
   const token = new URLSearchParams(location.hash.slice(1)).get("link");
-  if (token === null) return;
+  if (token === null && location.hash !== "#failed") return;
   history.replaceState(null, "", sessionStorage.getItem("returnTo") ?? location.pathname + location.search);
   sessionStorage.removeItem("returnTo");
-  const { key } = (await (await post("redeem", { token })).json()) as { key: string };
+  const response = await (token === null ? post("signInFailure") : post("redeem", { token }));
+  const { key } = (await response.json()) as { key: string };
   localStorage.setItem("key", key);
   isSignedIn.set(true);
 }

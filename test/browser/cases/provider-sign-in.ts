@@ -2,7 +2,7 @@
 import type { Page } from "playwright-core";
 import { expect } from "vitest";
 import type { IdentityProvider } from "../../support/identity/identity-provider.ts";
-import { click, expectText } from "../browser.ts";
+import { accessibilityProblems, click, expectText } from "../browser.ts";
 
 async function signInAt(page: Page, login: string): Promise<void> {
   await page.locator("input[name=login]").fill(login);
@@ -11,17 +11,18 @@ async function signInAt(page: Page, login: string): Promise<void> {
   await click(page, "Continue");
 }
 
-/** Cancels once, and then signs in. */
+/** Cancels once, and then signs in from the page that shows the failure. */
 export async function expectProviderSignIn(page: Page, idp: IdentityProvider): Promise<void> {
   const openProvider = async (): Promise<void> => {
-    await page.goto("/health");
     await page.getByRole("link", { name: "Sign in with your identity provider" }).click();
     await page.waitForURL(`${idp.issuer}/interaction/*`);
   };
 
+  await page.goto("/health");
   await openProvider();
   await page.getByRole("link", { name: "Cancel" }).click();
-  await expectText(page, "body", "Cannot sign in");
+  await expectText(page, ".sign-in [role=alert]", /rejected the request.*Sign in again/);
+  expect(await accessibilityProblems(page)).toEqual([]);
   expect(idp.granted).toEqual([]);
 
   await openProvider();
