@@ -125,6 +125,7 @@ test("the list has a parent before its child, and names a run by its workflow", 
   await page.goto("/requests");
   await expectText(page, "tbody tr:nth-child(1)", /^triage \(lead\).*run ticket\.js/);
   await expectText(page, "tbody tr:nth-child(2):has(.request-child)", /^nobody.*lead for /);
+  expect(await page.innerText("tbody tr:nth-child(2)")).not.toContain("[child]");
   await screenshot("request-list");
   await expectAccessible();
   await page.getByRole("link", { name: "triage (lead)" }).first().click();

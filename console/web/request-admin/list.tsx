@@ -141,7 +141,7 @@ function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestL
           <td>
             <Badge state={stateLabel(request.state)} />
           </td>
-          <TextCell request={request} />
+          <TextCell request={request} isNested={depth > 0} />
           <OriginCell request={request} run={runs[request.sender]} nameOf={nameOf} />
           <td>
             {clock(request.createdAt)}{" "}
@@ -156,8 +156,10 @@ function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestL
   );
 }
 
-function TextCell({ request }: { request: RequestEntry }): VNode {
-  const [{ preview }, note] = [request, noteOf(request)];
+function TextCell({ request, isNested }: { request: RequestEntry; isNested: boolean }): VNode {
+  const { preview } = request;
+  // The indentation already shows that it is a child.
+  const note = noteOf(isNested ? { ...request, parent: undefined } : request);
   return (
     <td class="wide wrap">
       {preview && (
