@@ -1,14 +1,15 @@
 /** What a new user sees in an empty space, with model agents, on a phone, and later with a long history. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { OWN_REQUESTS_PAGE } from "../../shared/requests/contract/own-state.ts";
 import { startItTools } from "../support/models/it-tools.ts";
 import { startModel } from "../support/models/stand-in.ts";
-import { click, expectText, sendMessage } from "./browser.ts";
-import { expectAccessible, page, shareSpace, space } from "./cases/shared.ts";
+import { click, expectText, sendMessage, setHidden } from "./browser.ts";
+import { alice, expectAccessible, page, shareSpace, space } from "./cases/shared.ts";
 
 shareSpace();
 
@@ -86,6 +87,31 @@ test("on a phone, the first figure of a row has its name", async () => {
   }
 });
 
+test("a dialog stays on the screen when a phone is turned upright", async () => {
+  await page.goto("/conversations/channel/general");
+  await click(page, "Ask an agent or role");
+  await onPhone();
+  await click(page, "Close");
+  await page.getByLabel("Message", { exact: true }).click();
+});
+
+test("a page that was left open is out of date since it lost its server, and not since it was loaded", async () => {
+  await page.goto("/conversations/channel/general");
+  await expectText(page, ".empty", "No messages yet");
+  await setTimeout(3000);
+  const sentAt = Date.now();
+  await alice.send("general", "Still connected");
+  await expectText(page, ".message", "Still connected");
+
+  await page.route("**/api/me", (route) => route.abort());
+  onTestFinished(() => page.unroute("**/api/me"));
+  await setHidden(page, false);
+  await expectText(page, ".stale", "Last updated at");
+  const seconds = Array.from({ length: (Date.now() - sentAt) / 1000 + 2 }, (_, index) => sentAt + index * 1000);
+  const [, shown] = /Last updated at (\S+)/.exec(await page.innerText(".stale"));
+  expect(seconds.map((time) => new Date(time).toLocaleTimeString("en-US").split(/\s/)[0])).toContain(shown);
+});
+
 test("the newest threads are shown while the older ones load, and nothing is called expired or missing meanwhile", async () => {
   await space.json("actor", "grant", "echo", "--role", "echo");
   const credentials = signedIn({ actor: "echo", state: space.state });
@@ -97,6 +123,8 @@ test("the newest threads are shown while the older ones load, and nothing is cal
   await mapConcurrent(Array.from({ length: 2 * OWN_REQUESTS_PAGE }), 16, () => ask("Filler"));
   await ask("Last question", "long");
 
+  // The open page still follows these requests, and its calls must not be the ones that are held back.
+  await page.goto("about:blank");
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
   let held = 0;
   // Only the second page of the whole list is held back. It is the first call with a cursor.

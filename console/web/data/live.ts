@@ -36,7 +36,7 @@ const HIDDEN_MS = 5000;
 const SLOW_MS = 8000;
 const REFUSALS = ["permission-denied", "unauthenticated", "not-found", "bad-request"];
 
-/** The queries whose data is out of date, with the time of their last result. A lost stream is listed like one. */
+/** The queries whose data is out of date, with the time when it was last current. A lost stream is listed like one. */
 export const staleQueries = createStore<ReadonlyMap<object, { since: number; reason: string }>>(new Map());
 
 const queries = new Set<Query>();
@@ -100,12 +100,14 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
   let live: Live<T> = {};
   let phase: "idle" | "loading" | "load-again" | "stopped" = "idle";
   let loadedAt: number | undefined;
+  /** When the data was last known to be current. */
+  let currentAt: number | undefined;
   let timer: number | undefined;
   let loadedIn = generation;
   const reusableData = (): T | undefined => (loadedIn === generation ? live.data : undefined);
   const show = (next: Live<T>): void => {
-    if (next.error === undefined) loadedAt = Date.now();
-    setStale(query, next.error && next.data !== undefined ? loadedAt : undefined, next.error?.message);
+    if (next.error === undefined) currentAt = loadedAt = Date.now();
+    setStale(query, next.error && next.data !== undefined ? currentAt : undefined, next.error?.message);
     if (next.data !== live.data || next.error !== live.error) publish((live = next));
   };
   const schedule = (waitMs: number): void => {
@@ -122,7 +124,7 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
   const load = (): void => {
     phase = "loading";
     clearTimeout(timer);
-    timer = window.setTimeout(() => setStale(query, loadedAt), SLOW_MS);
+    timer = window.setTimeout(() => setStale(query, currentAt), SLOW_MS);
     const { load: read, hasMore } = loader();
     const startedIn = generation;
     read(reusableData()).then(
@@ -138,6 +140,8 @@ function startQuery<T>(loader: () => Loader<T>, publish: (live: Live<T>) => void
   };
   const wake = (payload?: unknown): void => {
     if (phase !== "idle") return void (phase = "load-again");
+    // Until now, the stream has reported no change.
+    if (currentAt !== undefined && live.error === undefined) currentAt = Math.max(currentAt, lastLineAt);
     const previous = reusableData();
     const data = payload === undefined || previous === undefined ? undefined : loader().apply?.(previous, payload);
     if (data !== undefined) show({ data });
