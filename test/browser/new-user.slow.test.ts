@@ -91,6 +91,7 @@ test("a dialog stays on the screen when a phone is turned upright", async () => 
   await page.goto("/conversations/channel/general");
   await click(page, "Ask an agent or role");
   await onPhone();
+  expect(await page.locator("dialog[open]").isVisible()).toBe(true);
   await click(page, "Close");
   await page.getByLabel("Message", { exact: true }).click();
 });

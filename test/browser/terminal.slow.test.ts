@@ -52,6 +52,7 @@ test("terminals in hidden tabs do not use up the browser's connections, and catc
   }
   await type(latest, "echo missed$((6*7))");
   await latest.getByText("missed42").waitFor();
+  expect(await first.innerText("body")).not.toContain("missed42");
 
   await setHidden(first, false);
   await first.getByText("missed42").waitFor();
