@@ -85,7 +85,7 @@ test("a broker that has forgotten a delivery makes it again, and no second holde
 test("a request from before the service's connection is taken, because the broker may have crashed since", async () => {
   const sender = await actor();
   const takenRoles: string[] = [];
-  sender.onItem(({ notice }) => void (notice && takenRoles.push(notice.role)));
+  sender.onItem(({ notice }) => void takenRoles.push(notice?.role ?? "a reply"));
   await sender.request({ role: "earlier" }, "work");
   await space.delivery.kill();
   space.delivery.restart();
