@@ -64,6 +64,10 @@ export async function sendMessage(page: Page, text: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
+/** Gives false, or the start of the last element that reaches beyond the window. */
+const FIND_OVERFLOW = `document.documentElement.scrollWidth > innerWidth &&
+  String([...document.querySelectorAll("*")].findLast((each) => each.getBoundingClientRect().right > innerWidth)?.outerHTML.slice(0, 200))`;
+
 /** Returns axe's serious and critical findings and any overflow at phone width. `test:long` checks both themes. */
 export async function accessibilityProblems(page: Page): Promise<string[]> {
   if (await page.evaluate("!window.axe")) await page.evaluate(axe.source);
@@ -76,7 +80,8 @@ export async function accessibilityProblems(page: Page): Promise<string[]> {
     );
     const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
     found.push(...serious.map(({ id, nodes }) => `${colorScheme}: ${id}: ${nodes[0]?.html}`));
-    if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) found.push(`wider than ${width} px`);
+    const overflowing = await page.evaluate<string | false>(FIND_OVERFLOW);
+    if (overflowing !== false) found.push(`wider than ${width} px: ${overflowing}`);
   }
   await page.emulateMedia({ colorScheme: "light" });
   await page.setViewportSize({ width: 1280, height: 800 });

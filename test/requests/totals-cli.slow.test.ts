@@ -39,7 +39,9 @@ test("the totals have children, retries and late usage, and last through erasing
 
   const { out } = await space.run("task", "usage", "--by", "requester,role");
   expect(out).toMatch(/^ann +desk +3 +300 +0\.30 USD +-\nann +@billing +3 +30 +6\.00 EUR +-\n/m);
-  expect(out).toMatch(/^bob +desk +2 +0 +- +tokens of 2, cost of 2\n\(total\) +8 +330 +6\.00 EUR, 0\.30 USD /m);
+  expect(out).toMatch(
+    /^bob +desk +2 +0 +- +tokens of 2 requests, cost of 2 requests\n\(total\) +8 +330 +6\.00 EUR, 0\.30 USD /m,
+  );
   expect(
     (await space.json("task", "usage", "--by", "day", "--requester", "ann", "--role", "desk")).at(-1),
   ).toMatchObject({

@@ -97,14 +97,19 @@ function openPrivately(link: string): void {
   openInBrowser(pathToFileURL(file));
 }
 
+/** Its two parts run together, because each can wait long for a daemon that is frozen. */
 export async function operatorReport(target: Target, out: Output): Promise<OperatorReport> {
-  const { findings, notes = [], checked, requests } = await diagnoseEverything(target, out);
-  const report = { findings: [...findings, ...notes], checked: [...checked], requests };
+  const [diagnosis, backlogs] = await Promise.all([diagnoseEverything(target, out), backlogReport(target)]);
+  const { findings, notes = [], checked, requests } = diagnosis;
+  return { ...backlogs, findings: [...findings, ...notes, ...backlogs.findings], checked: [...checked], requests };
+}
+
+async function backlogReport(target: Target): Promise<Pick<OperatorReport, "findings" | "members" | "queues">> {
   try {
     const { members, queues } = await readAsOperator(target, operatorCredentials(target), undefined);
     const behind = members.filter(({ tiers }) => tiers.some(isWaiting)).slice(0, MAX_BACKLOGS);
-    return { ...report, members: behind, queues: [...queues] };
+    return { findings: [], members: behind, queues: [...queues] };
   } catch (thrown) {
-    return { ...report, findings: [...report.findings, asFinding("backlogs", thrown)], members: [] };
+    return { findings: [asFinding("backlogs", thrown)], members: [] };
   }
 }

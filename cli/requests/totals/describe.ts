@@ -23,13 +23,15 @@ export function nameCells(group: TotalsGroup, by: readonly Dimension[], nameOf: 
   return by.map((dimension) => cells[dimension]);
 }
 
+const requestCount = (count: number): string => `${COUNT.format(count)} ${count === 1 ? "request" : "requests"}`;
+
 export function figureCells({ requests, tokens, costs, unreported }: RequestUsage): string[] {
   const amounts = costs.map(
     ({ amount, currency }) => `${(amount < 0.0001 ? SMALL_AMOUNT : AMOUNT).format(amount)} ${currency}`,
   );
   const missing = [
-    unreported.tokens > 0 && `tokens of ${COUNT.format(unreported.tokens)}`,
-    unreported.cost > 0 && `cost of ${COUNT.format(unreported.cost)}`,
+    unreported.tokens > 0 && `tokens of ${requestCount(unreported.tokens)}`,
+    unreported.cost > 0 && `cost of ${requestCount(unreported.cost)}`,
   ];
   return [
     COUNT.format(requests),
