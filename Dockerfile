@@ -132,5 +132,5 @@ HEALTHCHECK --interval=15s --timeout=5s --start-period=90s --start-interval=1s -
 CMD ["cotal", "--help"]
 # Last, so that another commit alone rebuilds no layer. The scripts in deploy/ pass it.
 ARG COTAL_COMMIT=""
-LABEL org.opencontainers.image.version="0.9.0" \
+LABEL org.opencontainers.image.version="0.10.0" \
       org.opencontainers.image.revision="$COTAL_COMMIT"
