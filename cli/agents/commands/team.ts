@@ -19,7 +19,7 @@ import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/
 import { findTeamFile } from "../team/find-file.ts";
 import { type UpgradeOption, upgradeNotes, upgradeOption } from "../team/upgrade-notes.ts";
 import { placePersonas } from "../team/programs.ts";
-import { checkVariables } from "../team/variables.ts";
+import { checkModelAddresses, checkVariables } from "../team/variables.ts";
 import { applicationTable, rightsTable } from "../team/rights.ts";
 import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
 import { collectList } from "../../core/exit.ts";
@@ -120,6 +120,7 @@ export async function teamUp(
   const { options, out } = invocation;
   const team = loadTeam(out, file);
   const target = targetOf(options, team.space);
+  if (options.actorsOnly !== true) checkModelAddresses(target, team);
   const personas = options.actorsOnly === true ? team.personas : placePersonas(target, file, team);
   if (options.actorsOnly !== true) await checkVariables(target, out, personas);
   return reconcile({ target, options, out, file, team: { ...team, personas }, isDown: false });

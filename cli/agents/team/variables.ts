@@ -10,6 +10,7 @@ import { randomBytes } from "node:crypto";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
+import type { Team } from "../../../shared/agents/files/team-file.ts";
 import {
   URL_VARIABLE_FIELD,
   credentialVariables,
@@ -19,6 +20,7 @@ import {
 } from "../../../shared/agents/programs/variables.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
+import { isLoopback } from "../../../shared/core/http/proxy.ts";
 import { agentVariableAdvice, deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
@@ -27,7 +29,7 @@ import { operatorCredentials, withClient } from "../../core/connection/operator.
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
-import { installedPersona, personaFolder } from "./personas.ts";
+import { installedPersona, personaFolder, sharedFolder } from "./personas.ts";
 
 const listOf = (names: readonly string[]): string => new Intl.ListFormat("en-GB").format(names);
 
@@ -59,6 +61,24 @@ export async function checkVariables(target: Target, out: Output, personas: read
     throw refuse(
       `${agent} has a new address, and would sign in there with the ${listOf(unconfirmed)} of its old address`,
       `name a new variable for the new server's credential; if it is the same, set ${listOf(unconfirmed)} for this command too`,
+    );
+  }
+}
+
+/**
+ * Throws in a Compose application if a model's `url` has fallen back to a laptop's address, where every request would wait
+ * until it expires. A loopback address that is given on purpose passes, because a server can share the manager's network.
+ */
+export function checkModelAddresses(target: Target, { personas, urlVariables }: Team): void {
+  if (sharedFolder(target) === undefined) return;
+  for (const { name, agent, url = "" } of personas) {
+    const unset = urlVariables.get(name)?.find((variable) => !process.env[variable]);
+    if (agent !== "model" || unset === undefined || !isLoopback(URL.parse(url)?.hostname ?? "")) continue;
+    // deploy/application.yml passes only this variable on.
+    const where = unset === "MODEL_URL" ? "cotal/.env" : "the environment of the service team";
+    throw refuse(
+      `${unset} is not set, so ${defaultAgentName(name)} would look for its model inside its own container`,
+      `set ${unset} in ${where} to an address that a container can reach`,
     );
   }
 }
