@@ -5,7 +5,7 @@
 #   team-ready     does nothing, but lets `docker compose up --wait` wait for `team`, and fail with it
 x-step: &step
   extends: { file: docker-compose.yml, service: cli }
-  # The scripts in deploy/ leave these services to the next `docker compose up`.
+  # The scripts in deploy/ leave it to the next `docker compose up` to run these services.
   labels: &labels { cotal-application-step: "true" }
   working_dir: /team
   entrypoint: [cotal, team]

@@ -219,6 +219,7 @@ follow_plan() {
     case $verb in
       stop) docker_on "$machine" stop "$container" >/dev/null ;;
       remove) remove "$container" ;;
+      create) create ;;
       start)
         create
         docker_on "$machine" start $(containers_on "$machine" "$service") >/dev/null

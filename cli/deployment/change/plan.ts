@@ -38,6 +38,7 @@ export type Unit = {
 type Verb =
   | "stop"
   | "remove"
+  | "create"
   | "start"
   | "wait"
   | "run"
@@ -98,6 +99,16 @@ export function planStopFirst(units: readonly Unit[]): Action[] {
   });
   return [...stops, ...planRollout(stopped)];
 }
+
+/**
+ * Replaces the outdated containers that apply a team file, without running them. If the next `docker compose up` had to replace
+ * them, it would also stop every program that depends on them, until they had run.
+ */
+export const planApplicationSteps = (steps: readonly Unit[]): Action[] =>
+  steps.flatMap((unit) => {
+    const stale = unit.instances.filter((instance) => instance.outdated === "definition" && !isRunning(instance));
+    return stale.length === 0 ? [] : [...stale.map((instance) => remove(unit, instance)), act("create", unit)];
+  });
 
 /** What is not running starts together, because none of a stage's services may be healthy without the others. */
 function planStage(units: readonly Unit[]): Action[] {

@@ -15,7 +15,7 @@ import {
   serviceOf,
   writeFact,
 } from "../docker-facts.ts";
-import { type Instance, type Unit, planRollout, planStopFirst } from "./plan.ts";
+import { type Instance, type Unit, planApplicationSteps, planRollout, planStopFirst } from "./plan.ts";
 import { type NeededPort, neededPorts, writeNeededPorts } from "./ports.ts";
 
 /** The services that the brokers need in order to start. */
@@ -47,7 +47,7 @@ const hasAnonymousVolume = ({ volumes }: Service, { Mounts }: Container): boolea
       Type === "volume" && !volumes.some(({ source, target }) => source !== undefined && target === Destination),
   );
 
-type Selectable = Unit & { readonly space: string | undefined };
+type Selectable = Unit & { readonly space: string | undefined; readonly isApplicationStep: boolean };
 
 function unitsOn(checkout: Checkout, machine: string): Selectable[] {
   const lookup = (name: string): Map<string | undefined, string | undefined> =>
@@ -56,9 +56,7 @@ function unitsOn(checkout: Checkout, machine: string): Selectable[] {
   const { name: project, services } = readProject(checkout, `${machine}.json`);
   const containers = parseContainers(readFact(checkout, `${machine}.containers`));
   const generated = containers.filter(({ Config }) => Label.InstanceOf in Config.Labels).map(serviceOf);
-  // A team file is applied when the daemons run, and only when the operator asks for it.
-  const names = Object.keys(services).filter((name) => !(Label.ApplicationStep in (services[name]?.labels ?? {})));
-  return [...new Set([...names, ...generated])].map((name) => {
+  return [...new Set([...Object.keys(services), ...generated])].map((name) => {
     const service = services[name];
     const own = containers.filter((container) => serviceOf(container) === name);
     const labels = service?.labels ?? own[0]?.Config.Labels ?? {};
@@ -74,6 +72,7 @@ function unitsOn(checkout: Checkout, machine: string): Selectable[] {
       service: name,
       kind,
       space: labels[Label.Space],
+      isApplicationStep: Label.ApplicationStep in labels,
       replicas: service === undefined ? 0 : replicasOf(service),
       runsOnce: Object.values(services).some(
         ({ depends_on: needs }) => needs[name]?.condition === "service_completed_successfully",
@@ -105,11 +104,16 @@ function portsOn(checkout: Checkout, machine: string, units: readonly Unit[]): N
 
 export function writePlan(checkout: Checkout, args: readonly string[]): void {
   const machines = parseRows(readFact(checkout, "machine-names")).flat();
-  const units = machines.flatMap((machine) => unitsOn(checkout, machine)).filter(selector(args));
+  const selected = machines.flatMap((machine) => unitsOn(checkout, machine)).filter(selector(args));
+  // A team file is applied when the daemons run, and only when the operator asks for it.
+  const units = selected.filter(({ isApplicationStep }) => !isApplicationStep);
+  const steps = selected.filter(({ isApplicationStep }) => isApplicationStep);
   const [scope] = args;
   const actions =
     scope === "stop-first" ? planStopFirst(units) : planRollout(units, { backwards: scope === "backwards" });
-  const rows = actions.map((action) => action.filter((field) => field !== undefined));
+  const rows = [...actions, ...planApplicationSteps(steps)].map((action) =>
+    action.filter((field) => field !== undefined),
+  );
   writeFact(checkout, "plan", formatRows(rows));
   writeNeededPorts(checkout, new Map(machines.map((machine) => [machine, portsOn(checkout, machine, units)])));
 }

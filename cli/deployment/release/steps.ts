@@ -67,7 +67,7 @@ function readDeployment(checkout: Checkout): Deployment {
   const { cluster, release } = readDescription(checkout);
   const images = Images.parse(readList(checkout, "images.json"));
   const named = parseRows(readFact(checkout, "image-ids")).map(([name = "", id = ""]) => [name, id] as const);
-  // The next `docker compose up` replaces the containers that apply a team file, and no rollout does.
+  // No rollout runs the containers that apply a team file, so they do not show which release is deployed.
   const containers = parseContainers(readFact(checkout, "containers.json")).filter(
     ({ Config }) => !(Label.ApplicationStep in Config.Labels),
   );

@@ -187,10 +187,12 @@ test("after a restore, the application serves with new secrets, and a revoked ac
 
 test("deploy/upgrade replaces the containers, and the application still serves", async () => {
   const [before] = await project.of("delivery");
-  writeFileSync(join(root, "cotal/workflows/added.txt"), "Makes the image differ.\n");
+  writeFileSync(join(root, "cotal/shared/added.txt"), "Makes the image differ.\n");
   await project.shell("cotal/deploy/upgrade");
   expect((await project.of("delivery"))[0].Image).not.toBe(before.Image);
+  const [orders] = await project.of("orders");
   await project.shell(UP);
+  expect((await project.of("orders"))[0].State.StartedAt).toBe(orders.State.StartedAt);
   expect(await follow("curl")).toContain(ANSWER);
 });
 

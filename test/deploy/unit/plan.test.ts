@@ -1,6 +1,12 @@
 /** The order in which a rollout starts and replaces containers. */
 import { expect, test } from "vitest";
-import { type Instance, type Unit, planRollout, planStopFirst } from "../../../cli/deployment/change/plan.ts";
+import {
+  type Instance,
+  type Unit,
+  planApplicationSteps,
+  planRollout,
+  planStopFirst,
+} from "../../../cli/deployment/change/plan.ts";
 
 const CURRENT = { outdated: undefined };
 
@@ -121,4 +127,17 @@ test("a one-time service runs again only if it has changed or failed", () => {
   expect(trust({ ...CURRENT, state: "finished" })).toEqual([]);
   expect(trust({ ...CURRENT, state: "stopped" })).toContain("run trust");
   expect(trust({ state: "finished" })).toContain("run trust");
+});
+
+test("the outdated steps of an application are created again, but neither run nor interrupted", () => {
+  const actions = planApplicationSteps([
+    unit("team-secrets", [{ state: "finished" }]),
+    unit("current", [{ state: "finished", ...CURRENT }]),
+    unit("running"),
+    unit("never-run", []),
+  ]);
+  expect(actions).toEqual([
+    ["remove", "broker", "team-secrets", "team-secrets#0"],
+    ["create", "broker", "team-secrets"],
+  ]);
 });
