@@ -7,7 +7,8 @@ const session = await connect(managedAgent());
 
 async function statusOf(order: number): Promise<string | undefined> {
   try {
-    const { data } = await session.endpoints.call("com.example.orders", "look-up", { order });
+    // With retry, the call waits while the service's container is replaced.
+    const { data } = await session.endpoints.call("com.example.orders", "look-up", { order }, { retry: true });
     return (data as { status: string }).status;
   } catch (error) {
     if (error instanceof CotalError && error.code === ErrorCode.NotFound) return undefined;
