@@ -73,10 +73,15 @@ const programOf = (name: string | undefined): Program | undefined => PROGRAMS[pr
 export const personaDirectory = ({ state, space }: Target, project: string): string =>
   resolve(project, (runningStack(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
 
+const serverAgents = ({ coder = "coder", reviewer = "reviewer" }: AgentOptions): Record<Job, string> => ({
+  coder,
+  reviewer,
+});
+
 /** Returns the name of a preset or persona for each job. Throws if the coder's program lacks its adapter. */
 export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
   // This machine's programs say nothing about those of another manager.
-  if (!isLocal) return { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
+  if (!isLocal) return serverAgents(given);
   const having = (command: "program" | "vendorCommand"): PresetName[] =>
     COMPLETE_PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
   const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
@@ -102,6 +107,17 @@ export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: O
     );
   }
   return { coder: preset, reviewer: given.reviewer ?? preset };
+}
+
+/** For a manager elsewhere that has no persona `reviewer`, a preset also reviews its own change, as it does locally. */
+export async function chooseRemoteAgents(
+  given: AgentOptions,
+  agents: Pick<Agents, "personas">,
+): Promise<Record<Job, string>> {
+  const chosen = serverAgents(given);
+  if (given.reviewer !== undefined || !isPreset(chosen.coder)) return chosen;
+  const { personas } = await agents.personas(chosen.reviewer);
+  return personas.length > 0 ? chosen : { ...chosen, reviewer: chosen.coder };
 }
 
 /** Returns the agent program of a persona, or null if it has a command of its own. */

@@ -9,6 +9,7 @@ import { signedInAuthor } from "../../../shared/local/sign-in/sign-in.ts";
 import {
   checkAgents,
   chooseAgents,
+  chooseRemoteAgents,
   installAgent,
   isPreset,
   presetOf,
@@ -75,11 +76,9 @@ export async function prepareTask(
   if (options.follow === true) requireFeature(workflow, FEATURES.follow);
   if (options.allowOldFailures === true) requireFeature(workflow, FEATURES.oldFailures);
 
-  const chosen = await chooseAgents(
-    { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
-    local !== undefined,
-    out,
-  );
+  const agents = agentsIn(session, repository);
+  const wanted = { ...options, ...(named[0] !== undefined && { coder: named[0] }) };
+  const chosen = await (local === undefined ? chooseRemoteAgents(wanted, agents) : chooseAgents(wanted, true, out));
   // A reviewer that Cotal chose is a second installed program, and attempts gain from different ones.
   const mayVary = local !== undefined && options.reviewer === undefined && !isChosen(coderChoice(options));
   const second = mayVary ? [chosen.reviewer] : [];
@@ -99,7 +98,7 @@ export async function prepareTask(
   // For someone else's code, the user has either a sandbox or has said to trust it.
   const confinesByDefault = local !== undefined && options.sandbox !== false && options.untrusted === undefined;
   const place = {
-    agents: agentsIn(session, repository),
+    agents,
     target,
     project: local,
     permissions: options.permissions,
