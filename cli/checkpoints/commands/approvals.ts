@@ -112,7 +112,7 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
   const isOfRun = endpoint === EndpointName.Workflow && isObject(details);
   const otherDetails = isOfRun ? { ...details, requester: undefined } : details;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
-  const expiry = hasDeadline(deadline) ? `expires in ${formatAge(deadline - Date.now())}` : "no deadline";
+  const expiry = hasDeadline(deadline) ? `expires in ${formatAge(timeLeft(deadline, call))}` : "no deadline";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, call, whyOnlyDeny, subject, schema, ...times },
     `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` ${isToolCall ? "of" : "for"} ${otherOwner}`}, ${expiry}`,
@@ -125,6 +125,12 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
     ...field("schema of --value", schema),
     ...(choicesOf(item) === undefined ? [] : answerLines(item)),
   );
+}
+
+/** If the request's deadline has passed and the approval is still open, the request has got a later one. */
+function timeLeft(deadline: number, call: HeldCall | undefined): number {
+  const [now, ofRequest = deadline] = [Date.now(), call?.requestExpiresAt];
+  return (ofRequest > now ? Math.min(deadline, ofRequest) : deadline) - now;
 }
 
 function requesterLines({ requester, isOwnAgent, request }: HeldCall, { viewer, names }: Labels): string[] {

@@ -22,6 +22,8 @@ export type HeldCall = {
   readonly request?: string | undefined;
   /** The start of that request's text, which another agent may have written. */
   readonly requestText?: string | undefined;
+  /** When that request expires, which withdraws the approval. A child gets longer if its parent is answered first. */
+  readonly requestExpiresAt?: number | undefined;
   /** The persona's `approvers`. */
   readonly approvers?: readonly string[] | undefined;
 };
@@ -35,6 +37,7 @@ const Details: z.ZodType<HeldCall> = z
     isOwnAgent: z.boolean(),
     request: z.string(),
     requestText: z.string(),
+    requestExpiresAt: z.number(),
     approvers: z.array(z.string()),
   })
   .partial();

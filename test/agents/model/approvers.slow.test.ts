@@ -117,12 +117,15 @@ test("a named approver sees the call, its requester and its request, and nothing
     requester: { id: ann.me.id, thread: "ticket-7" },
     request: child.id,
     requestText: "reset_password ann_7",
+    requestExpiresAt: expect.any(Number),
   });
   const { out } = await space.run("approvals", "--as", "lead");
   expect(out).toMatch(
     /reset_password.*\n.*"user":"ann_7".*\n +requester: ann, in the thread "ticket-7"\n +request: req_/,
   );
   expect(out).not.toContain("make");
+  // The ticket expires after a day, although the approval and the child could each wait for seven.
+  expect(out).toContain("expires in 23h");
   expect((await space.run("task", "list", "--role", "accounts")).out).toMatch(/desk for ann +accounts /);
   expect((await space.run("task", "show", String(child.id))).out).toMatch(/from +\S*desk\n +for +ann\n/);
   expect(await space.json("task", "list", "--requester", "portal")).toEqual([]);

@@ -10,7 +10,6 @@ import type { Script } from "../../support/models/stand-in.ts";
 import { take } from "../../support/spaces/sessions.ts";
 import { POLL, failedWith, modelAgents, never } from "./agents.ts";
 
-const DAY_MS = 86_400_000;
 const start = modelAgents();
 
 /** Reads `TOOL USER` as a call, and answers with its result. */
@@ -78,8 +77,7 @@ test("a program that cannot serve fails the request, and a server that is down m
 
 test("by default each call waits for an approval, for days and without a slot, and invalid arguments need none", async () => {
   const { tools, send, ask, agent, model } = await withTools({ permissions: "ask", maxConcurrentTurns: 1 });
-  const allowed = await send("reset_password ann", { timeoutMs: 7 * DAY_MS });
-  const denied = await send("list_devices bob");
+  const [allowed, denied] = [await send("reset_password ann"), await send("list_devices bob")];
   await expect.poll(() => agent.runner.status().permissions.length, POLL).toBe(2);
   expect((await ask("hello")).text).toBe("hello");
   expect(tools.calls).toEqual([]);
@@ -90,9 +88,7 @@ test("by default each call waits for an approval, for days and without a slot, a
     forRequest: allowed.id,
   });
   expect(first.detail).toContain('{"user":"ann"}');
-  // Each shows the deadline of its own request, which is a day by default.
-  const daysLeft = [first, second].map(({ expiresAt }) => Math.round((expiresAt - Date.now()) / DAY_MS));
-  expect(daysLeft).toEqual([7, 1]);
+  expect(first.expiresAt).toBeGreaterThan(Date.now() + 6 * 86_400_000);
   await agent.runner.call("decide", { id: first.id, allow: true });
   await agent.runner.call("decide", { id: second.id, allow: false, note: "not today" });
   expect((await allowed.result()).text).toBe("reset for ann");

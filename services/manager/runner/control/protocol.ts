@@ -138,7 +138,7 @@ export type PermissionRequest = {
   /** The id of the request that the agent works on, if any. */
   readonly forRequest?: string | undefined;
   readonly requester?: Requester | undefined;
-  readonly call?: Pick<HeldCall, "server" | "tool" | "arguments" | "requestText"> | undefined;
+  readonly call?: Pick<HeldCall, "server" | "tool" | "arguments" | "requestText" | "requestExpiresAt"> | undefined;
   /** Those of the persona with which the runner has started. */
   readonly approvers?: readonly string[] | undefined;
   readonly expiresAt: number;

@@ -14,7 +14,7 @@ import { findPreapproval } from "./preapproved.ts";
 import { readsProject } from "./project-reads.ts";
 import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
-import { type Store, type TrackedRequest, pushBounded } from "../store.ts";
+import { type Store, pushBounded } from "../store.ts";
 import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
 import { type CallFacts, argumentsOf, mcpToolOf, readToolCall, withOpenCodeTool } from "./tool-call.ts";
 import { readsAttachedFiles } from "../prompts/attached-files.ts";
@@ -27,8 +27,6 @@ const MAX_TITLE_LENGTH = 2000;
 const MAX_REQUEST_TEXT_LENGTH = 1000;
 /** What fits in one approval. A larger call is denied, because a person must see all that they approve. */
 const MAX_CALL_BYTES = 60_000;
-/** Lets a request expire before its approval does. Otherwise the model would answer it as if the call had been denied. */
-const EXPIRY_MARGIN_MS = 60_000;
 
 type RequestOptions = {
   /** The persona can deny the call, but only a person can allow it. */
@@ -64,10 +62,6 @@ type OpenRequest = Question & {
 
 const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown)) <= MAX_CALL_BYTES;
 
-/** The end of a request withdraws its approvals, so they must not show a later deadline. */
-const latestEndOf = (tracked: TrackedRequest | undefined): number =>
-  tracked?.ownExpiresAt ?? tracked?.expiresAt ?? Infinity;
-
 /** See `Turn`. */
 type AskingTurn = {
   readonly work: Pick<Work, "request" | "requester" | "message">;
@@ -97,8 +91,7 @@ export function createPermissions(context: RunnerContext, store: Store, turnOf?:
   const ask = (question: Question, withdrawal?: AbortSignal): Promise<Decision> =>
     new Promise((resolve) => {
       const work = turnOf?.(question.thread)?.work;
-      const forRequest = requestIdOf(work?.request?.id);
-      const expiresAt = Math.min(Date.now() + approvalMs, latestEndOf(work?.request?.tracked) + EXPIRY_MARGIN_MS);
+      const [forRequest, expiresAt] = [requestIdOf(work?.request?.id), Date.now() + approvalMs];
       const request = {
         id: randomUUID(),
         ...question.shown,
@@ -161,7 +154,9 @@ export function createPermissions(context: RunnerContext, store: Store, turnOf?:
       facts.command === undefined
         ? undefined
         : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
-    const about = { ...facts.mcp, requestText: requestTextOf(turnOf?.(thread)?.work, transcript) };
+    const work = turnOf?.(thread)?.work;
+    const requestExpiresAt = work?.request?.tracked?.expiresAt;
+    const about = { ...facts.mcp, requestText: requestTextOf(work, transcript), requestExpiresAt };
     const args = facts.mcp === undefined ? undefined : transcript.redactValue(argumentsOf(call));
     // The command and the arguments only repeat a part of `detail`.
     const shown = [
