@@ -108,7 +108,7 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   return shown;
 }
 
-function replaceAgent(file: string, entry: string): void {
+export function replaceAgent(file: string, entry: string): void {
   const [name = ""] = entry.split("\n");
   const earlierEntry = new RegExp(`^${RegExp.escape(name)}(?:\\n {4}.*)+`, "m");
   const text = readFileSync(file, "utf8");

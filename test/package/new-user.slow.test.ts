@@ -2,10 +2,11 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CODING_TUTORIAL, TEAM_TUTORIAL } from "../docs/pages.ts";
+import { shopModel } from "../docs/shop-model.ts";
 import { followSteps, tutorialSteps } from "../docs/tutorial.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { git } from "../support/changes/repository.ts";
-import { type Script, startModel } from "../support/models/stand-in.ts";
+import { startModel } from "../support/models/stand-in.ts";
 import { blockWith, codeBlocks } from "../support/programs/documented.ts";
 import { newUser } from "./new-user.ts";
 
@@ -33,18 +34,6 @@ test(
     expect(remaining()).toEqual([]);
   },
 );
-
-/** Stands in for the model of all three agents. Only the tool's own result says that an order is refunded. */
-const shopModel: Script = ({ system, tools, question, results }) => {
-  if (results.length > 0) return results.join(" ");
-  const wantsRefund = question.includes("refund");
-  if (tools.includes("ask_orders")) {
-    const peers = wantsRefund ? ["ask_orders"] : ["ask_orders", "ask_policy"];
-    return { calls: peers.map((tool) => [tool, { question }] as const) };
-  }
-  if (wantsRefund) return { calls: [["refund", { order: 17 }]] };
-  return system.includes("Deliveries") ? "Deliveries take three days." : "Order 17 was shipped on Monday.";
-};
 
 test("the team tutorial works with the installed package", { timeout: 900_000 }, async () => {
   const { home, env, brokerPort, installTarball } = await newUser();

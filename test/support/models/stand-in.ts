@@ -29,9 +29,10 @@ type Failure = {
 export type Scripted = string | Failure | (Reply & { breaksOff?: "end" | "reset"; beforeEnd?: Promise<unknown> });
 export type Script = (call: ModelCall) => Scripted | Promise<Scripted>;
 
+const ANY_LOOPBACK_PORT = { port: 0, host: "127.0.0.1" };
 export const TOKENS = { input: 100, output: 10 };
 
-export async function startModel(script: Script, provider: Provider = "openai") {
+export async function startModel(script: Script, provider: Provider = "openai", address = ANY_LOOPBACK_PORT) {
   const wire = WIRES[provider];
   const calls: ModelCall[] = [];
 
@@ -74,7 +75,7 @@ export async function startModel(script: Script, provider: Provider = "openai") 
   }
 
   const server = createServer((request, response) => void respond(request, response).catch(() => response.destroy()));
-  await once(server.listen({ port: 0, host: "127.0.0.1", backlog: 2048 }), "listening");
+  await once(server.listen({ ...address, backlog: 2048 }), "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
   const model = {
     url,
