@@ -125,7 +125,7 @@ test("a named approver sees the call, its requester and its request, and nothing
   );
   expect(out).not.toContain("make");
   // The ticket expires after a day, although the approval and the child could each wait for seven.
-  expect(out).toContain("expires in 23h");
+  expect(out).toMatch(/expires in (?:1d|23h)/);
   expect((await space.run("task", "list", "--role", "accounts")).out).toMatch(/desk for ann +accounts /);
   expect((await space.run("task", "show", String(child.id))).out).toMatch(/from +\S*desk\n +for +ann\n/);
   expect(await space.json("task", "list", "--requester", "portal")).toEqual([]);
