@@ -58,7 +58,10 @@ test("the operator finds a failed request and retries it once, and a caller's ma
 });
 
 test("a request's tree shows its child and that agent's approval as they change", async () => {
-  const request = await alice.request({ role: "triage" }, "refund");
+  const request = await alice.request({ role: "triage" }, "refund", { timeoutMs: 30 * 60_000 });
+  // The approval would wait for a week, but the request's end withdraws it.
+  await page.goto("/");
+  await expectText(page, "li", /billing.*\b(?:29|30) ?m.* left/);
   await page.goto(`/requests/${request.id}`);
   await expectText(page, "li[aria-level='2']", /@billing.*working/);
   await expectText(page, "li[aria-level='3']", /approval.*waiting/);

@@ -4,7 +4,7 @@ import { type Subject, describeSubject } from "../../../shared/workflows/contrac
 import { createSubjectFinder } from "../subjects.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
-import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
+import { answerBy, hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { memberCredentials } from "../../identity/identity.ts";
@@ -112,7 +112,8 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
   const isOfRun = endpoint === EndpointName.Workflow && isObject(details);
   const otherDetails = isOfRun ? { ...details, requester: undefined } : details;
   const times = withIsoTimestamps({ createdAt, deadline }, "createdAt", "deadline");
-  const expiry = hasDeadline(deadline) ? `expires in ${formatAge(timeLeft(deadline, call))}` : "no deadline";
+  const now = Date.now();
+  const expiry = hasDeadline(deadline) ? `expires in ${formatAge(answerBy(item, now) - now)}` : "no deadline";
   out.item(
     { kind: "approval", id, endpoint, token, ...approval, call, whyOnlyDeny, subject, schema, ...times },
     `${out.style("bold", id)}  from ${from}${otherOwner === undefined ? "" : ` ${isToolCall ? "of" : "for"} ${otherOwner}`}, ${expiry}`,
@@ -125,12 +126,6 @@ function print(out: Output, item: Approval, labels: Labels, subject: Subject | u
     ...field("schema of --value", schema),
     ...(choicesOf(item) === undefined ? [] : answerLines(item)),
   );
-}
-
-/** If the request's deadline has passed and the approval is still open, the request has got a later one. */
-function timeLeft(deadline: number, call: HeldCall | undefined): number {
-  const [now, ofRequest = deadline] = [Date.now(), call?.requestExpiresAt];
-  return (ofRequest > now ? Math.min(deadline, ofRequest) : deadline) - now;
 }
 
 function requesterLines({ requester, isOwnAgent, request }: HeldCall, { viewer, names }: Labels): string[] {

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
+import { answerBy } from "../../../shared/checkpoints/contract/deadline.ts";
 import { MAX_NOTE_LENGTH } from "../../../shared/checkpoints/contract/long-note.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import { call } from "../data/api.ts";
@@ -72,7 +73,7 @@ function AgentSubject({ item }: { item: Approval }): VNode | null {
 }
 
 export function Origin({ item, kind }: { item: Approval; kind: string }): VNode {
-  const { approval, createdAt, deadline } = item;
+  const { approval, createdAt } = item;
   const run = runOf(item);
   return (
     <div class="row">
@@ -86,7 +87,7 @@ export function Origin({ item, kind }: { item: Approval; kind: string }): VNode 
         {item.endpoint === "manager" && <AgentSubject item={item} />}
       </span>
       <small>
-        Asked {clock(createdAt)} · {expiry(deadline)}
+        Asked {clock(createdAt)} · {expiry(answerBy(item, Date.now()))}
       </small>
     </div>
   );

@@ -1,5 +1,6 @@
 /** Collects what needs the user, for the inbox and for the counts in the navigation and the title. */
 import { type VNode, createContext } from "preact";
+import { answerBy } from "../../../shared/checkpoints/contract/deadline.ts";
 import { useContext, useEffect } from "preact/hooks";
 import type { Concern } from "../../server/api/inbox.ts";
 import { ActivityContext, useActivity, useActivitySource } from "../conversations/activity.ts";
@@ -84,7 +85,7 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
         .toSorted((a, b) => Number(a.hasEnded) - Number(b.hasEnded) || (b.at ?? 0) - (a.at ?? 0)),
     );
   const lists = {
-    approvals: (approvals.data ?? []).toSorted((a, b) => a.deadline - b.deadline),
+    approvals: (approvals.data ?? []).toSorted((a, b) => answerBy(a, Date.now()) - answerBy(b, Date.now())),
     threads: threadsNeedingUser(activity),
     runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
     agents: visible(agents.data?.agents ?? []),

@@ -1,7 +1,7 @@
 /** The first page: a box to ask the team or start a task, and everything that needs the user, each with a link to its place. */
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
+import { answerBy, hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { Approval } from "../../../shared/sdk/index.ts";
 import type { Concern } from "../../server/api/inbox.ts";
@@ -118,8 +118,9 @@ function Section({
 }
 
 function ApprovalItem({ item }: { item: Approval }): VNode {
-  const { endpoint, approval, deadline } = item;
+  const { endpoint, approval } = item;
   const now = useNow();
+  const deadline = answerBy(item, now);
   const due = deadline > now ? `${duration(deadline - now)} left` : "expiring";
   return (
     <Item

@@ -8,10 +8,10 @@ test.concurrent.each([
   ["unavailable", "not-executed", "unavailable"],
   ["internal", "unknown", "internal"],
 ] as const)("a call that first fails as %s and %s ends as %s", async (code, outcome, expected) => {
-  const failures = [new CotalError(code, "it failed", { outcome })];
+  let calls = 0;
   const call = async (_endpoint: string, command: string) => {
     if (command !== "erase") throw new CotalError("unavailable", "the registry cannot be read");
-    if (failures.length > 0) throw failures.pop();
+    if ((calls += 1) === 1) throw new CotalError(code, "it failed", { outcome });
     return { data: "erased" };
   };
   const ended = repeatingAfterRestart(call as never)("delivery", "erase", {});
