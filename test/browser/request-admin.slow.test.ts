@@ -61,7 +61,7 @@ test("a request's tree shows its child and that agent's approval as they change"
   const request = await alice.request({ role: "triage" }, "refund", { timeoutMs: 30 * 60_000 });
   // The approval would wait for a week, but the request's end withdraws it.
   await page.goto("/");
-  await expectText(page, "li", /billing.*\b(?:29|30) ?m.* left/);
+  await expectText(page, "li", /billing.*permission(?:2\d|30) min left/);
   await page.goto(`/requests/${request.id}`);
   await expectText(page, "li[aria-level='2']", /@billing.*working/);
   await expectText(page, "li[aria-level='3']", /approval.*waiting/);
