@@ -80,11 +80,7 @@ describe("streams", () => {
 
   test("W8.18: the broker shows the buckets as §8's table has them", async () => {
     await ensureStreams(one.nc, specsOf("made"));
-    expect(await configOf("KV_cotal_presence_made")).toMatchObject({
-      max_age: 6e9,
-      max_msgs_per_subject: 1,
-      persist_mode: "async",
-    });
+    expect(await configOf("KV_cotal_presence_made")).toMatchObject({ max_age: 6e9, max_msgs_per_subject: 1 });
     expect(await configOf("KV_cotal_channels_made")).toMatchObject({ max_age: 0, max_msgs_per_subject: 1 });
     const unbounded = { max_bytes: -1, max_age: 0, max_msgs_per_subject: 1 };
     expect(await configOf("KV_cotal_membership_made")).toMatchObject({ ...unbounded, max_msg_size: 262_144 });

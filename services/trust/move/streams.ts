@@ -113,9 +113,7 @@ export async function importStreams(nc: NatsConnection, space: string, folder: s
 async function replaceStream(nc: NatsConnection, folder: string, { name, header, positions }: Exported): Promise<void> {
   const removal = administer(nc, `delete a partial copy of ${name}`, ({ streams }) => streams.delete(name));
   await unlessMissing(ApiCode.StreamNotFound, removal);
-  // Only a stream with one replica can do without syncing.
-  const { persist_mode: _, ...settings } = header.config;
-  const config = { ...settings, num_replicas: 1 };
+  const config = { ...header.config, num_replicas: 1 };
   await restoreSnapshot(nc, name, { ...header, config }, snapshotFile(folder, name));
   // A consumer that the cluster has not registered yet would keep one replica.
   await retry({ ...ELECTION_RETRY, timeoutMs: REGISTRATION_MS + positions.length * 100 }, async () =>

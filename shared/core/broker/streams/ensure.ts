@@ -69,8 +69,7 @@ export async function verifyStreams(nc: NatsConnection, specs: readonly StreamSp
 
 /** The configuration to send. Options that are off are omitted, because a broker rejects fields newer than itself. */
 export function creationConfig(spec: StreamSpec): Json {
-  const { adjustable: _, isTransient, ...settings } = spec;
-  const config = { ...settings, ...(isTransient && spec.num_replicas === 1 && { persist_mode: "async" }) };
+  const { adjustable: _, ...config } = spec;
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== false));
 }
 
@@ -103,14 +102,12 @@ export const streamInfo = (nc: NatsConnection, stream: string): Promise<StreamIn
   administer(nc, `inspect stream ${stream}`, ({ streams }) => streams.info(stream));
 
 function streamDrift(spec: StreamSpec, found: Json): Drift[] {
-  const { name, adjustable, isTransient, ...expected } = spec;
+  const { name, adjustable, ...expected } = spec;
   const ignored: ReadonlySet<string> = new Set(adjustable);
   const mismatched = Object.entries(expected)
     .filter(([field, value]) => !ignored.has(field) && !matchesSetting(value, found[field]))
     .map(([field, value]) => ({ stream: name, field, expected: value, found: found[field] }));
-  const forbidden = FORBIDDEN_STREAM_FIELDS.filter(
-    (field) => !isAbsent(found[field]) && !(isTransient && field === "persist_mode"),
-  ).map((field) => ({
+  const forbidden = FORBIDDEN_STREAM_FIELDS.filter((field) => !isAbsent(found[field])).map((field) => ({
     stream: name,
     field,
     expected: undefined,

@@ -51,8 +51,6 @@ export type StreamSpec = StreamSettings & {
   readonly name: string;
   readonly subjects: readonly string[];
   readonly adjustable: readonly (keyof StreamSettings)[];
-  /** Its messages need not survive a power cut. With one replica, it is created so that the broker does not sync each. */
-  readonly isTransient?: true;
 };
 
 export type SpaceOptions = { readonly replicas: number };
@@ -101,7 +99,7 @@ const DEFAULTS: StreamSettings = {
   allow_batched: false,
 };
 
-type Definition = Partial<Omit<StreamSpec, "name" | "subjects">>;
+type Definition = Partial<StreamSettings> & { readonly adjustable?: readonly (keyof StreamSettings)[] };
 
 const HISTORY_LIMIT = ["max_age", "max_msgs_per_subject"] as const;
 
@@ -198,7 +196,6 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
 const BUCKETS: Readonly<Record<BucketKey, Definition>> = {
   // Each actor's latest heartbeat, which it writes itself (§6). The roster is read with batched direct gets.
   presence: {
-    isTransient: true,
     max_age: PRESENCE_AGE_NS,
     duplicate_window: PRESENCE_AGE_NS,
     max_msg_size: PRESENCE_MAX_BYTES,
