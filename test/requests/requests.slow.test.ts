@@ -172,8 +172,10 @@ describe("a request with a JSON Schema", () => {
       mallory.session.request(role, "x", { jsonSchema: costly(n) }).catch((error) => ((refused += 1), error.message)),
     );
     expect(await Promise.race(flood)).toContain("work units");
-    expect(await ask(role, "x", { jsonSchema: { type: "object" } })).toMatchObject({ state: "answered" });
+    // The order shows at the acceptance. On a busy machine, the answer can take longer than all the other checks.
+    const accepted = await alice.request(role, "x", { jsonSchema: { type: "object" } });
     expect(refused).toBeLessThan(flood.length);
+    expect(await accepted.result()).toMatchObject({ state: "answered" });
     await Promise.all(flood);
   });
 });
