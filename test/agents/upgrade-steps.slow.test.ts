@@ -73,6 +73,10 @@ test.each([
   expect(await stepsOf({ "own.yml": text, ".env": "COTAL_IDP_REQUIRED_CLAIMS=groups=staff" })).toMatch(step);
 });
 
+test("a YAML file that cannot be read is reported, and not skipped", async () => {
+  expect(await stepsOf({ "own.yml/inside": "" })).toContain("EISDIR");
+});
+
 const scheduled = (source: string, more = "") => ({
   "cotal.yaml": `${HEAD}schedules: {nightly: {workflow: flow.js, cron: "0 3 * * *"${more}}}`,
   "flow.js": source,

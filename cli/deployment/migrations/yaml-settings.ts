@@ -1,20 +1,17 @@
 /** Finds Cotal's settings in a project's Compose files and Helm values, whose names the user chooses. */
-import { join } from "node:path";
 import { isScalar, visit } from "yaml";
 import { parseForEditing } from "../../../shared/agents/files/yaml-file.ts";
-import { tryListFolder, tryReadFile, unlessFailing } from "../../../shared/core/files.ts";
+import { readIfThere, tryListFolder } from "../../../shared/core/files.ts";
 import { NEW_NAMES } from "./setting-steps.ts";
 
 const PREFIX = "COTAL_";
 
-/** Returns the settings by file name. Only files directly in the folder are read. */
-export function yamlSettings(folder: string): Map<string, Record<string, string>> {
-  const names = tryListFolder(folder).filter((name) => /\.ya?ml$/.test(name));
-  return new Map(names.map((name) => [name, unlessFailing(() => settingsIn(join(folder, name))) ?? {}]));
-}
+/** The names of the YAML files that are directly in the folder. */
+export const yamlFilesIn = (folder: string): string[] => tryListFolder(folder).filter((name) => /\.ya?ml$/.test(name));
 
-function settingsIn(file: string): Record<string, string> {
-  const text = tryReadFile(file) ?? "";
+/** Throws if the file cannot be read. */
+export function yamlSettings(file: string): Record<string, string> {
+  const text = readIfThere(file) ?? "";
   if (!text.includes(PREFIX)) return {};
   const settings: Record<string, string> = {};
   const add = (name: string, value: string): void => {

@@ -14,7 +14,7 @@ import { readIfThere, tryListFolder, unlessFailing } from "../../../../shared/co
 import { DATA_FORMAT } from "../../../../shared/daemon/migrations/versions.ts";
 import { launcherPaths, readSavedSettings } from "../../../../shared/local/state-folder.ts";
 import { settingSteps } from "../../../deployment/migrations/setting-steps.ts";
-import { yamlSettings } from "../../../deployment/migrations/yaml-settings.ts";
+import { yamlFilesIn, yamlSettings } from "../../../deployment/migrations/yaml-settings.ts";
 import { type UpgradeStep, application } from "../../../extension.ts";
 
 type Rule<T> = UpgradeStep & { readonly applies: (subject: T) => boolean };
@@ -138,7 +138,10 @@ export async function upgradeSteps(file: string, loaded?: Team): Promise<Upgrade
     .flatMap((name) => orReport(() => readPersonaFile(join(folder, PERSONA_FOLDER, name)).persona) ?? []);
   const personas = [...(team?.personas ?? []), ...others];
   const dotEnv = orReport(() => parseEnv(readIfThere(join(folder, ".env")) ?? "")) ?? {};
-  const settingsByFile = [[".env", dotEnv] as const, ...yamlSettings(folder)];
+  const inYaml = yamlFilesIn(folder).map(
+    (name) => [name, orReport(() => yamlSettings(join(folder, name))) ?? {}] as const,
+  );
+  const settingsByFile = [[".env", dotEnv] as const, ...inYaml];
   const allSettings = Object.fromEntries(settingsByFile.flatMap(([, settings]) => Object.entries(settings)));
   const ofApplication = await application?.upgradeSteps();
   const steps = [
