@@ -64,17 +64,17 @@ export async function prepareReview(
   if (mustConfine) out.note("Someone else's code runs only in a sandbox. To accept the risk instead, add --trust.");
   const { options } = withDefaults(local ?? ".", typed);
 
+  const agents = agentsIn(session, repository);
   const chosen = await chooseAgents(
     {
       ...(author !== undefined && { coder: author }),
       ...(options.reviewer !== undefined && { reviewer: options.reviewer }),
     },
-    local !== undefined,
+    { project: local, agents },
     out,
   );
   const { permissions, fallback, sandbox, budget } = options;
   const isConfined = mustConfine || options.isConfined;
-  const agents = agentsIn(session, repository);
   const settings = {
     agents,
     target,

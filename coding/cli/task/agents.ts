@@ -73,15 +73,17 @@ const programOf = (name: string | undefined): Program | undefined => PROGRAMS[pr
 export const personaDirectory = ({ state, space }: Target, project: string): string =>
   resolve(project, (runningStack(state)?.manager?.personas ?? PERSONA_FOLDER).replaceAll("{space}", space));
 
-const serverAgents = ({ coder = "coder", reviewer = "reviewer" }: AgentOptions): Record<Job, string> => ({
-  coder,
-  reviewer,
-});
-
 /** Returns the name of a preset or persona for each job. Throws if the coder's program lacks its adapter. */
-export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
+export function chooseAgents(
+  given: AgentOptions,
+  { project, agents }: Pick<Place, "project" | "agents">,
+  out: Output,
+): Promise<Record<Job, string>> {
   // This machine's programs say nothing about those of another manager.
-  if (!isLocal) return serverAgents(given);
+  return project === undefined ? chooseRemoteAgents(given, agents) : chooseLocalAgents(given, out);
+}
+
+async function chooseLocalAgents(given: AgentOptions, out: Output): Promise<Record<Job, string>> {
   const having = (command: "program" | "vendorCommand"): PresetName[] =>
     COMPLETE_PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
   const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
@@ -110,11 +112,8 @@ export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: O
 }
 
 /** For a manager elsewhere that has no persona `reviewer`, a preset also reviews its own change, as it does locally. */
-export async function chooseRemoteAgents(
-  given: AgentOptions,
-  agents: Pick<Agents, "personas">,
-): Promise<Record<Job, string>> {
-  const chosen = serverAgents(given);
+async function chooseRemoteAgents(given: AgentOptions, agents: Agents): Promise<Record<Job, string>> {
+  const chosen = { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
   if (given.reviewer !== undefined || !isPreset(chosen.coder)) return chosen;
   const { personas } = await agents.personas(chosen.reviewer);
   return personas.length > 0 ? chosen : { ...chosen, reviewer: chosen.coder };

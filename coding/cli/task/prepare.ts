@@ -9,7 +9,6 @@ import { signedInAuthor } from "../../../shared/local/sign-in/sign-in.ts";
 import {
   checkAgents,
   chooseAgents,
-  chooseRemoteAgents,
   installAgent,
   isPreset,
   presetOf,
@@ -78,7 +77,7 @@ export async function prepareTask(
 
   const agents = agentsIn(session, repository);
   const wanted = { ...options, ...(named[0] !== undefined && { coder: named[0] }) };
-  const chosen = await (local === undefined ? chooseRemoteAgents(wanted, agents) : chooseAgents(wanted, true, out));
+  const chosen = await chooseAgents(wanted, { project: local, agents }, out);
   // A reviewer that Cotal chose is a second installed program, and attempts gain from different ones.
   const mayVary = local !== undefined && options.reviewer === undefined && !isChosen(coderChoice(options));
   const second = mayVary ? [chosen.reviewer] : [];

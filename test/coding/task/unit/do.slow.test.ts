@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { chooseAgents, chooseRemoteAgents } from "../../../../coding/cli/task/agents.ts";
+import { chooseAgents } from "../../../../coding/cli/task/agents.ts";
 import { findWorkflows } from "../../../../cli/workflows/run/find-workflows.ts";
 import { createOutput } from "../../../../cli/core/output/output.ts";
 import { runCommand } from "../../../support/programs/cli.ts";
@@ -28,7 +28,7 @@ test.each([
 ])("with %j installed and the options %j, %s codes and %s reviews", async (programs, options, coder, reviewer) => {
   vi.stubEnv("PATH", directoryWith(Object.fromEntries(programs.map((name) => [name, "#!/bin/sh\n"]))));
   onTestFinished(() => void vi.unstubAllEnvs());
-  expect(await chooseAgents(options, true, createOutput(true))).toEqual({ coder, reviewer });
+  expect(await chooseAgents(options, { project: "." } as never, createOutput(true))).toEqual({ coder, reviewer });
 });
 
 test.each([
@@ -38,7 +38,7 @@ test.each([
   [[], {}, "coder", "reviewer"],
 ])("with a server's personas %j and the options %j, %s codes and %s reviews", async (names, given, coder, reviewer) => {
   const personas = async (name: string) => ({ personas: names.includes(name) ? [{ name }] : [] });
-  expect(await chooseRemoteAgents(given, { personas } as never)).toEqual({ coder, reviewer });
+  expect(await chooseAgents(given, { agents: { personas } } as never, createOutput(true))).toEqual({ coder, reviewer });
 });
 
 test("a project's workflows are told from its other scripts", () => {
