@@ -69,7 +69,8 @@ function start(by: string, more: Partial<HostedEndpoint> = {}, file = served): P
   );
 }
 
-const say = async (text: string) => (await caller.endpoints.call(ENDPOINT, "say", { text })).data;
+const say = async (text: string, options = {}) =>
+  (await caller.endpoints.call(ENDPOINT, "say", { text }, options)).data;
 const aimAt = ({ me }: TestSession) => ({ mode: "owner", ...me.principal, lifecycleUid: me.uid }) as const;
 const note = (target: CallTarget, by = caller) => by.endpoints.call(ENDPOINT, "note", { text: "x" }, { target });
 
@@ -236,6 +237,37 @@ describe("W132.13 a call that is bound to one incarnation", () => {
   });
 });
 
+describe("while no instance is running", () => {
+  const NOT_EXECUTED = { code: ErrorCode.Unavailable, outcome: "not-executed" };
+
+  test("a caller's first call waits for one, unless it has turned retries off", async () => {
+    const newcomer = await sessions.minted({ actor: "newcomer", owner: "other", capabilities: [ENDPOINT] });
+    const call = (options = {}) => newcomer.endpoints.call(ENDPOINT, "say", { text: "hello" }, options);
+
+    const waiting = call({ deadlineMs: 60_000 });
+    expect(await failure(call({ deadlineMs: 60_000, retry: false }))).toMatchObject(NOT_EXECUTED);
+    await hosting("new");
+
+    expect(await waiting).toMatchObject({ data: { text: "hello", by: "new" } });
+  });
+
+  test("a write waits for the instance that replaces the one it knows", async () => {
+    const old = await hosting("old");
+    await note({ mode: "self" });
+    await old.drain();
+
+    const waiting = note({ mode: "self" });
+    expect(await failure(say("x", { retry: false }))).toMatchObject(NOT_EXECUTED);
+    const { instanceId } = await hosting("new");
+
+    expect(await waiting).toMatchObject({ instanceId });
+  });
+
+  test("a call that finds none before its deadline has not run", async () => {
+    expect(await failure(say("x", { deadlineMs: 3000 }))).toMatchObject(NOT_EXECUTED);
+  });
+});
+
 describe("W133.08 calls to a killed server have accurate outcomes", () => {
   const WORK = "com.example.work";
   let worker: TestSession;
@@ -362,7 +394,10 @@ describe("during a daemon outage", () => {
     const host = await hosting("a");
     await space.provisioner.kill();
     await sleep((SERVE_SECONDS + 3) * 1000);
-    expect(await failure(say("x"))).toMatchObject({ code: ErrorCode.Unavailable, outcome: "not-executed" });
+    expect(await failure(say("x", { retry: false }))).toMatchObject({
+      code: ErrorCode.Unavailable,
+      outcome: "not-executed",
+    });
     await space.provisioner.restart();
     const said = await eventually(
       () => say("y").catch(() => undefined),

@@ -7,8 +7,7 @@ const session = await connect(managedAgent());
 
 async function statusOf(order: number): Promise<string | undefined> {
   try {
-    // With retry, the call waits while the service's container is replaced.
-    const { data } = await session.endpoints.call("com.example.orders", "look-up", { order }, { retry: true });
+    const { data } = await session.endpoints.call("com.example.orders", "look-up", { order });
     return (data as { status: string }).status;
   } catch (error) {
     if (error instanceof CotalError && error.code === ErrorCode.NotFound) return undefined;

@@ -74,7 +74,10 @@ export type CommandOptions = TraceContext &
 
 /** Retry options of `session.endpoints.call`. */
 export type RepeatOptions = {
-  /** Retries transient failures until the deadline. A `write` command is retried only if it certainly did not run. */
+  /**
+   * `true` retries transient failures until the deadline, and a `write` command only if it certainly did not run. `false`
+   * fails at once if no instance is running. By default, a call waits for one, as when a service restarts.
+   */
   readonly retry?: boolean;
   /** Timeout for each attempt in milliseconds. Applies only to `read` commands with `retry`. */
   readonly attemptMs?: number;

@@ -1,5 +1,5 @@
 /**
- * Lets calls wait while the only instance of a daemon restarts.
+ * Lets calls wait while the only instance of a daemon or of a user's service restarts.
  *
  * Invariants
  * 1. A request is sent again only if no instance received it, so nothing runs twice.
@@ -9,8 +9,10 @@
  */
 import { type RetryPolicy, retry } from "../../core/async/retry.ts";
 import { DEFAULT_DEADLINE_MS } from "../contract/wire/envelope.ts";
+import { isCoreEndpoint } from "../contract/wire/names.ts";
 import { isNoRespondersError } from "./call-errors.ts";
 import type { Call } from "./caller.ts";
+import type { EndpointClient } from "./endpoint-client.ts";
 
 export const RESTART_MS = 30_000;
 const BACKOFF = { baseMs: 100, capMs: 1000, jitter: 0.5 };
@@ -63,4 +65,26 @@ export function watchRestarts(call: Call, expected: readonly string[] = []): Res
       });
     };
   return { immediate, waiting };
+}
+
+/**
+ * Makes the client's calls wait, unless they set `retry` or name one instance. They wait for a user's service even
+ * before its first answer, because a capability covers only a service that has registered.
+ */
+export function withRestartWait(client: EndpointClient): EndpointClient {
+  const callers = new Map<string, Call>();
+  const waitingFor = (endpoint: string): Call => {
+    const expected = isCoreEndpoint(endpoint) ? [] : [endpoint];
+    const call = callers.get(endpoint) ?? watchRestarts(client.call, expected).waiting();
+    callers.set(endpoint, call);
+    return call;
+  };
+  return {
+    ...client,
+    call: (endpoint, command, args, options) => {
+      const waits = options?.retry === undefined && options?.instance === undefined;
+      const call = waits ? waitingFor(endpoint) : client.call;
+      return call(endpoint, command, args, options);
+    },
+  };
 }

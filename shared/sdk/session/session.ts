@@ -46,7 +46,7 @@ import { createEndpointClient } from "../../endpoints/client/endpoint-client.ts"
 import { createSessionGoals } from "../../actions/client/session-goals.ts";
 import { createRecoveringTransport } from "../../endpoints/client/recovery.ts";
 import { withAddedCommands } from "../../endpoints/client/added-commands.ts";
-import { watchRestarts } from "../../endpoints/client/restart-wait.ts";
+import { watchRestarts, withRestartWait } from "../../endpoints/client/restart-wait.ts";
 import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
 import { reachOf } from "../../messaging/client/channels/reach.ts";
 import { createReads } from "../../messaging/client/reads.ts";
@@ -378,12 +378,14 @@ function buildSession(deps: SessionDeps): {
     },
     liveness,
     call: restarts.waiting(),
-    endpoints: createEndpointClient({
-      // The permissions of a credentials file are fixed.
-      transport: identity.credentialProvider ? withAddedCommands(transport, connection.refreshLogin) : transport,
-      reads: restarts.waiting(),
-      peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
-    }),
+    endpoints: withRestartWait(
+      createEndpointClient({
+        // The permissions of a credentials file are fixed.
+        transport: identity.credentialProvider ? withAddedCommands(transport, connection.refreshLogin) : transport,
+        reads: restarts.waiting(),
+        peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
+      }),
+    ),
     submit: goals.submit,
     goals,
     events: events.iterate,

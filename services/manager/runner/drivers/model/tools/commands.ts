@@ -79,7 +79,8 @@ async function callCommand(
 ): Promise<unknown> {
   const { session, message, signal, timings } = context;
   const { traceparent, tracestate } = message.trace;
-  const options = { requestId: key, madeFor: message.madeFor, traceparent, tracestate };
+  // The waiting happens here, so that it ends when the turn is cancelled.
+  const options = { requestId: key, madeFor: message.madeFor, traceparent, tracestate, retry: false };
   const retryIf = (error: ReturnType<typeof toCotalError>): boolean =>
     isUnreachable(error) && (onlyReads || error.outcome === Outcome.NotExecuted);
   return (
