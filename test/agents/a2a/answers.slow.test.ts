@@ -1,4 +1,5 @@
 /** What the sender gets from an A2A agent. The events have the shapes that the named frameworks send. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { TRIAGE } from "../../requests/support/json-schemas.ts";
 import { matching } from "../../support/programs/cli.ts";
@@ -246,16 +247,18 @@ test("a server gets the JSON Schema in the metadata, and the choices in the text
 
 test("a continued stream that breaks after repeating its question is followed in the stored task", async () => {
   let task = taskOf("t", "INPUT_REQUIRED", [{ text: "Shall I?" }]);
-  const { agent, ask } = await start(cardOf(true), ({ method, text, emit, reply, response }) => {
+  const { agent, ask } = await start(cardOf(true), async ({ method, text, emit, reply, response }) => {
     if (method === "GetTask") return reply(task);
     emit({ task });
     if (text !== "yes") return response.end();
     task = taskOf("t", "COMPLETED", [{ text: "Refunded" }]);
+    await sleep(500);
     response.socket.end();
   });
   expect(await ask("refund", { thread: "a" })).toMatchObject({ state: "needs-input", text: "Shall I?" });
   expect(await ask("yes", { thread: "a" })).toMatchObject({ state: "answered", text: "Refunded" });
-  await expect.poll(agent.log, POLL).toContain("The answer is that of its stored task, because its stream broke");
+  // `fetch` reports no response at all if the agent was too busy to read it before the connection ended.
+  await expect.poll(agent.log, POLL).toMatch(/its stored task, because its (stream broke|reply was interrupted)/);
 });
 
 test("reasoning at the start of a text is in neither the answer, its parts nor a question", async () => {
