@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
+import { program } from "../agents/support/holders.ts";
 import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
 import { freePort } from "../support/broker/nats-server.ts";
@@ -138,7 +139,7 @@ test("a team file of another project runs in this project's space, and commands 
 
 test("spawn and ps show an agent's complete detail on a line of its own", { tags: "long" }, async () => {
   writeFiles(first, {
-    ".cotal/agents/shell.md": personaText("agent: program", "command: [sleep, 600]", "mcpServers: {a: {command: cat}}"),
+    ".cotal/agents/shell.md": personaText(...program(), "mcpServers: {a: {command: cat}}"),
   });
   const { err } = await run(first, "spawn", "shell");
   const detail = (await json(first, "ps")).find(({ name }) => name === "shell")?.["detail"];

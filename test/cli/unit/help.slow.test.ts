@@ -29,7 +29,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add inboxes list recreate-streams remove show",
-  task: "cancel erase keep-text limits list retry show status",
+  task: "cancel erase keep-text limits list retry show status usage",
   team: "check down secret up",
 };
 const OTHERS =
