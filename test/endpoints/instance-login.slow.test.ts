@@ -1,6 +1,9 @@
 /** In a space with sign-in, endpoint instances connect through the auth callout, which can shut them out at once. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { newKey } from "../../shared/core/keys/keys.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
+import { ENDPOINT } from "../support/endpoints/clock-endpoint.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
 import { type AuthService, startAuthService } from "../support/identity/auth-service.ts";
 import {
   type SignedInHosts,
@@ -10,6 +13,7 @@ import {
   signedInHosts,
 } from "../support/identity/signed-in-hosts.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { until } from "../support/until.ts";
 
 let space: TestSpace;
 let auth: AuthService;
@@ -45,6 +49,25 @@ test("an instance's JWT does not work without its key", async () => {
   const { logIn } = await hosts.eagerHost("keyed");
   await expect(logIn(newKey("user").sign)).rejects.toThrow(/authorization violation/i);
   await (await logIn()).close();
+});
+
+test("a starting instance waits for an auth service that does not answer its login", async () => {
+  const link = await startLink(Number(new URL(space.url).port));
+  let logins = 0;
+  // The first is that of the session, which registers the instance.
+  link.onConnection(() => (logins += 1) === 2 && stopProcess(auth.pid()));
+  const troubles: string[] = [];
+  const starting = hosts.host("patient", { onTrouble: ({ code }) => troubles.push(code) }, [link.url]);
+  try {
+    await Promise.race([starting, until("its login is rejected", () => troubles.length > 0)]);
+  } finally {
+    process.kill(auth.pid(), "SIGCONT");
+  }
+
+  const { instanceId } = await starting;
+  const caller = await hosts.session("waiting", ENDPOINT);
+  const { data } = await caller.endpoints.call(ENDPOINT, "now", undefined, { instance: instanceId });
+  expect([troubles[0], data]).toEqual(["unauthenticated", { by: "patient" }]);
 });
 
 test.each([70, 100])("an endpoint serves %i commands", async (count) => {

@@ -1,7 +1,7 @@
 /** The limits and delays that every kind of host uses. */
 
 export const DEFAULT_LIMITS = { concurrency: 256, perCaller: 32 } as const;
-/** How long registration waits for daemons that are still starting. */
+/** How long registration and the first login each wait for daemons that are still starting. */
 export const STARTUP_WAIT_MS = 60_000;
 export const BACKOFF = { baseMs: 500, capMs: 5000, jitter: 0.5 };
 

@@ -195,7 +195,12 @@ async function registerAndServe(
   };
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
 
-  let current: Incarnation = await open(() => retryRegistration(requestRenewal, hosted, options.signal));
+  const confirmAtStart = () => retryRegistration(requestRenewal, hosted, options.signal);
+  let current: Incarnation = await retryRejectedLogin(hasSignIn, hosted, options.signal, async (retries) => {
+    // This fails with the reason if the instance really has been shut out.
+    if (retries > 0) ({ credential } = await confirmAtStart());
+    return open(confirmAtStart);
+  });
   const attached = executor?.attach(current.connection.nc);
   // Attaching creates the queues of pools, which must exist even if this instance stops at once.
   if ([...contract.commands.values()].some(({ document }) => document.pool !== undefined)) await attached;
@@ -302,6 +307,21 @@ function retryRegistration<T>(run: () => Promise<T>, { onTrouble }: HostedEndpoi
   const delay = (_: number, error?: CotalError): number =>
     (retryAfterOf(error) ?? BACKOFF.baseMs) + Math.random() * BACKOFF.baseMs;
   return retry({ retryIf, delay, wakeSignal: signal, wrapsErrors: true }, run);
+}
+
+/** With sign-in, the broker also rejects a valid login if the auth service does not answer it in time. */
+function retryRejectedLogin<T>(
+  hasSignIn: boolean,
+  { onTrouble }: HostedEndpoint,
+  signal: AbortSignal | undefined,
+  logIn: (retries: number) => Promise<T>,
+): Promise<T> {
+  const retryIf = (error: CotalError): boolean => {
+    if (!hasSignIn || error.code !== ErrorCode.Unauthenticated) return false;
+    onTrouble?.(error);
+    return true;
+  };
+  return retry({ retryIf, delay: BACKOFF, timeoutMs: STARTUP_WAIT_MS, signal }, logIn);
 }
 
 /** True if another process has taken over the instance, or the permission to serve was revoked. */

@@ -79,6 +79,8 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     /** The names of the abandoned connections that the broker has not closed. */
     abandonedNames: (): string[] =>
       [...sockets].filter((socket) => abandoned.has(socket)).flatMap((socket) => names.get(socket) ?? []),
+    /** Calls `listener` for each new connection, before any of its traffic has passed. */
+    onConnection: (listener: () => void): void => void server.prependListener("connection", listener),
     connections: (): number => sockets.size / 2,
     /** Buffers traffic in both directions until `resume`. */
     stall: (): void => {

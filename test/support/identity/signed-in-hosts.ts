@@ -32,10 +32,10 @@ export async function signedInHosts({ auth, callAuth, call, url }: Target) {
     onTestFinished(() => opened.close());
     return opened;
   };
-  const host = async (actor: string, more: Partial<HostedEndpoint> = {}) => {
+  const host = async (actor: string, more: Partial<HostedEndpoint> = {}, servers = [url]) => {
     const handlers = handlersOf(CLOCK, { now: () => Promise.resolve({ by: actor }) });
     const hosted = { endpoint: ENDPOINT, clusters: [CLOCK], handlers, ...more };
-    const started = await hostEndpoint(await grant(actor, "serve"), hosted);
+    const started = await hostEndpoint({ ...(await grant(actor, "serve")), servers }, hosted);
     onTestFinished(() => started.drain());
     return started;
   };
