@@ -53,9 +53,13 @@ test("an instance's JWT does not work without its key", async () => {
 
 test("a starting instance waits for an auth service that does not answer its login", async () => {
   const link = await startLink(Number(new URL(space.url).port));
-  let logins = 0;
-  // The first is that of the session, which registers the instance.
-  link.onConnection(() => (logins += 1) === 2 && stopProcess(auth.pid()));
+  let wasFrozen = false;
+  link.onConnection(() => {
+    // The session connects first, and registers the instance.
+    if (wasFrozen || link.connections() === 0) return;
+    wasFrozen = true;
+    stopProcess(auth.pid());
+  });
   const troubles: string[] = [];
   const starting = hosts.host("patient", { onTrouble: ({ code }) => troubles.push(code) }, [link.url]);
   try {

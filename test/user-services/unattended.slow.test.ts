@@ -8,6 +8,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { defineCluster, hostEndpoint, z } from "../../shared/sdk/endpoint/index.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
+import { stopProcess } from "../support/faults/stopped.ts";
 import { printed } from "../support/harness/printed.ts";
 import { startAuthService } from "../support/identity/auth-service.ts";
 import { runCommand } from "../support/programs/cli.ts";
@@ -20,15 +22,16 @@ const hasNats = spawnSync(PYTHON, ["-c", "import nats, nkeys, rfc8785"]).status 
 const MAIN = join(import.meta.dirname, "..", "..", "examples", "python-client", "main.py");
 const WAIT = { timeout: 60_000 };
 
-let space, owner;
+let space, owner, authServices;
 beforeAll(async () => {
   // An access token does not outlast the instance's credential, so this also makes renewals frequent.
   space = await startSpace({ auth: "user", env: { COTAL_PROVISIONER_SERVE_SECONDS: "8" } });
   // As under Compose, the requests go to a process that is not the primary.
   const env = { COTAL_AUTH_SERVICE_ENDPOINTS: "true" };
-  await startAuthService(space, { env });
+  const primary = await startAuthService(space, { env });
   const edge = await startAuthService(space, { name: "edge", env: { ...env, COTAL_AUTH_ROLES: "edge" } });
   writeFileSync(launcherPaths(space.state).exchangeFile("main"), JSON.stringify(edge.exchangeFile()), { mode: 0o600 });
+  authServices = [primary, edge];
   await space.delivery.ready();
   ({ owner } = await edge.signIn("cli"));
 });
@@ -75,16 +78,17 @@ const whoami = { ...upper, name: "whoami", input: z.void() };
 const toUpper = async (text) => text.toUpperCase();
 const findRequester = async (_, { requester }) => (await requester()).id;
 
-function hostWith(credentials, { endpoint, stateFile }, commands = [upper], more = {}) {
+function hostWith(credentials, service, commands = [upper], more = {}) {
+  const { endpoint, stateFile, server = space.url, onTrouble = () => undefined } = service;
   const approval = Promise.withResolvers();
   const started = hostEndpoint(
-    { servers: [space.url], credentials },
+    { servers: [server], credentials },
     {
       endpoint,
       clusters: [defineCluster({ urn: `${endpoint}.v1`, revision: commands.length, commands })],
       handlers: Object.fromEntries(commands.map(({ name }) => [name, name === "whoami" ? findRequester : toUpper])),
       service: { stateFile, onProposal: (proposal) => approval.resolve(proposal.approval), ...more },
-      onTrouble: () => undefined,
+      onTrouble,
     },
   );
   const ended = started
@@ -275,6 +279,24 @@ test("a file that is not the service's own state is left alone", async () => {
     `belongs to ${other.endpoint}`,
   );
   expect(readFileSync(service.stateFile, "utf8")).toBe("my notes");
+});
+
+test("a starting service waits for an auth service that does not answer its login", async () => {
+  const service = await assigned("patient");
+  await (await approved(service)).stop();
+  const link = await startLink(Number(new URL(space.url).port));
+  let logins = 0;
+  link.onConnection(() => {
+    if ((logins += 1) === 1) for (const auth of authServices) stopProcess(auth.pid());
+  });
+  const trouble = Promise.withResolvers();
+
+  const starting = hostWith(user(), { ...service, server: link.url, onTrouble: trouble.resolve });
+  const rejection = await Promise.race([trouble.promise, starting.ended]);
+  for (const auth of authServices) process.kill(auth.pid(), "SIGCONT");
+
+  expect(rejection).toMatchObject({ code: "unauthenticated" });
+  expect(await starting.ready()).toMatchObject({ instanceId: expect.any(String) });
 });
 
 test(

@@ -37,7 +37,7 @@ import { createLostConnections } from "../../core/broker/lost-connections.ts";
 import { BACKOFF, DEFAULT_LIMITS, STARTUP_WAIT_MS, renewalDelayMs } from "./host-defaults.ts";
 import type { Host, HostedEndpoint } from "./host-types.ts";
 import { hostUnattended } from "./unattended/host.ts";
-import { type Incarnation, openIncarnation } from "./incarnation.ts";
+import { type Incarnation, openIncarnation, retryRejectedLogin } from "./incarnation.ts";
 import { defaultTargetCheck } from "./target-check.ts";
 import { assertNoSessions, serveSessions } from "./sessions.ts";
 import { trustedView } from "./trusted-view.ts";
@@ -196,11 +196,12 @@ async function registerAndServe(
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
 
   const confirmAtStart = () => retryRegistration(requestRenewal, hosted, options.signal);
-  let current: Incarnation = await retryRejectedLogin(hasSignIn, hosted, options.signal, async (retries) => {
+  const openFirst = async (retries = 0): Promise<Incarnation> => {
     // This fails with the reason if the instance really has been shut out.
     if (retries > 0) ({ credential } = await confirmAtStart());
     return open(confirmAtStart);
-  });
+  };
+  let current = await (hasSignIn ? retryRejectedLogin(openFirst, onFault, options.signal) : openFirst());
   const attached = executor?.attach(current.connection.nc);
   // Attaching creates the queues of pools, which must exist even if this instance stops at once.
   if ([...contract.commands.values()].some(({ document }) => document.pool !== undefined)) await attached;
@@ -307,21 +308,6 @@ function retryRegistration<T>(run: () => Promise<T>, { onTrouble }: HostedEndpoi
   const delay = (_: number, error?: CotalError): number =>
     (retryAfterOf(error) ?? BACKOFF.baseMs) + Math.random() * BACKOFF.baseMs;
   return retry({ retryIf, delay, wakeSignal: signal, wrapsErrors: true }, run);
-}
-
-/** With sign-in, the broker also rejects a valid login if the auth service does not answer it in time. */
-function retryRejectedLogin<T>(
-  hasSignIn: boolean,
-  { onTrouble }: HostedEndpoint,
-  signal: AbortSignal | undefined,
-  logIn: (retries: number) => Promise<T>,
-): Promise<T> {
-  const retryIf = (error: CotalError): boolean => {
-    if (!hasSignIn || error.code !== ErrorCode.Unauthenticated) return false;
-    onTrouble?.(error);
-    return true;
-  };
-  return retry({ retryIf, delay: BACKOFF, timeoutMs: STARTUP_WAIT_MS, signal }, logIn);
 }
 
 /** True if another process has taken over the instance, or the permission to serve was revoked. */

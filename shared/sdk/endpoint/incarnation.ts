@@ -9,6 +9,9 @@
  * 3. With `confirm`, the connection never reconnects, and does nothing until `confirm` has resolved. A takeover that
  *    starts later finds and closes it, and one that started earlier fails `confirm`.
  */
+import { retry } from "../../core/async/retry.ts";
+import { type CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import { BACKOFF, STARTUP_WAIT_MS } from "./host-defaults.ts";
 import { type ConnectOptions, type Connection, openConnection } from "../../core/broker/connection/connect.ts";
 import { type StatusReport, statusSubject } from "../../endpoints/contract/wire/status-rail.ts";
 import { type ServeOptions, serveEndpoint } from "../../endpoints/server/serve.ts";
@@ -70,4 +73,18 @@ export async function openIncarnation({
     await connection.close();
     throw thrown;
   }
+}
+
+/** With sign-in, the broker also rejects a valid login if the auth service does not answer it in time. */
+export function retryRejectedLogin(
+  open: (retries: number) => Promise<Incarnation>,
+  onFault: (error: CotalError) => void,
+  signal: AbortSignal | undefined,
+): Promise<Incarnation> {
+  const retryIf = (error: CotalError): boolean => {
+    if (error.code !== ErrorCode.Unauthenticated) return false;
+    onFault(error);
+    return true;
+  };
+  return retry({ retryIf, delay: BACKOFF, timeoutMs: STARTUP_WAIT_MS, signal }, open);
 }

@@ -26,7 +26,7 @@ import { chooseSignIn, resolveSpace } from "../../../identity/client/user-identi
 import { type SessionOptions, resolveTarget } from "../../session/options.ts";
 import { createEmit } from "../events.ts";
 import type { Host, HostedEndpoint } from "../host-types.ts";
-import { type Incarnation, openIncarnation } from "../incarnation.ts";
+import { type Incarnation, openIncarnation, retryRejectedLogin } from "../incarnation.ts";
 import { BACKOFF, DEFAULT_LIMITS, STARTUP_WAIT_MS, renewalDelayMs } from "../host-defaults.ts";
 import { defaultTargetCheck } from "../target-check.ts";
 import { callerChecks } from "../user-service.ts";
@@ -70,7 +70,11 @@ export async function hostUnattended(
     current: () => current,
   });
   const status = (state: string) => ({ state, observedSpecRevision: registrationRevision });
-  let current: Incarnation = await open();
+  const openFirst = async (retries: number): Promise<Incarnation> => {
+    if (retries > 0) tokens = await retrying(() => registration.renew());
+    return open();
+  };
+  let current: Incarnation = await retryRejectedLogin(openFirst, onFault, signal);
   current.report(status("ready"));
   await current.connection.nc.flush().catch(() => undefined);
 
