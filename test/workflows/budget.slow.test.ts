@@ -15,7 +15,10 @@ beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   runs = runsOf(space.session);
   const agent = [process.execPath, join(import.meta.dirname, "support/priced-agent.mjs")];
-  space.writePersona("priced", `command: ${JSON.stringify([...agent, "--priced"])}`);
+  const priced = `command: ${JSON.stringify([...agent, "--priced"])}`;
+  space.writePersona("priced", priced);
+  // The program has only one conversation, which a run would otherwise keep for its own turns.
+  space.writePersona("peer", priced, "conversations: shared");
   space.writePersona("unpriced", `command: ${JSON.stringify(agent)}`);
 });
 
@@ -148,14 +151,14 @@ describe.concurrent("a budget", () => {
     space.writePersona("desk", `command: ${desk}`);
     const source = (first: string, rounds: number): string => `${first} const desk = await spawn("desk");
       for (const n of range(${rounds})) cotal.output((await turn(desk, { name: "work", prompt: "abc" })).note);`;
-    const own = await start("5 USD, 1h", source('await spawn("priced", { role: "peer" });', 2));
+    const own = await start("5 USD, 1h", source('await spawn("peer", { role: "peer" });', 2));
     expect(await runs.result(own)).toMatchObject({ output: "The peer says: check abc" });
     const haveEnded = async () => (await space.agents.list({ run: own })).agents.length === 0;
     await until("its agents have ended", haveEnded, WAIT_MS);
     await until("they are counted", async () => (await spentBy(own))[0] >= 0.5, WAIT_MS);
     expect((await spentBy(own))[0]).toBe(0.5);
 
-    await space.agents.spawn({ persona: "priced", name: "helper", role: "peer" });
+    await space.agents.spawn({ persona: "peer", name: "helper", role: "peer" });
     const runId = await start("1 USD, 1h", source("", 20));
     await question(runId, "1.00 USD of 1.00 USD");
     await runs.cancel(runId);

@@ -187,7 +187,9 @@ test("a denied change stays on its branch, where a fork continues", async () => 
     "const { value",
     'await spawn("helper", { name: "second", worktree: "fix" }); const { value',
   );
-  const fork = await runs.fork(runId, { step: "change", source });
+  // Another program might prompt the coder, which the first run has stopped.
+  await expect(runs.fork(runId, { step: "change", source })).rejects.toThrow("has stopped it");
+  const fork = await runs.fork(runId, { step: "change", source, overrides: ["/spawn#0"] });
   await untilAsked(fork.runId);
   expect((await space.agents.list({ run: fork.runId })).agents).toMatchObject([{ worktree: { path: worktree?.path } }]);
   await approveWhenAsked(space, fork.runId);
