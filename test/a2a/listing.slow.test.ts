@@ -204,8 +204,8 @@ test("a call that waits for a resting run stops polling it, and is woken by the 
   expect((await waiting).status.state).toBe("TASK_STATE_INPUT_REQUIRED");
 });
 
-test("an answered message reads its task only to look for a repeat, and before each of two writes", async () => {
+test("an answered message reads its task only to look for a repeat", async () => {
   const shop = await publish("calls");
   const send = async () => expect((await shop.send(messageOf("hello"))).status.state).toBe("TASK_STATE_COMPLETED");
-  expect(await taskReadsOf(send)).toBe(3);
+  expect(await taskReadsOf(send)).toBe(1);
 });

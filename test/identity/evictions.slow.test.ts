@@ -67,8 +67,10 @@ async function toldBy(member: Minted, channel: string): Promise<string[]> {
 const limit = (maxPerSubject: number | null) => space.call("limits-set", { store: "delivery", maxPerSubject });
 
 describe("W8.14 eviction notices", () => {
-  test("W8.13 W8.14 1,100 offline posts exceed the default limit and cause one notice", async () => {
+  test("W8.13 W8.14 1,100 offline posts exceed a limit of 1,000 and cause one notice", async () => {
     const member = await away("thousand", "e1");
+    await limit(1000);
+    await stamped(member, "e1", "1000");
     await post("e1", 1100);
     const copies = await copiesOf(store, member.view);
     expect(copies).toHaveLength(1000);
