@@ -125,7 +125,8 @@ test("a list of one sender's requests searches only as far back as its first req
     return (await costOf(list, /DIRECT\.GET.*request\.\w+\.actor\d+\.\*/)).reads;
   };
   expect(await rangesRead(early, [second.id, first.id])).toBeGreaterThan(3);
-  expect(await rangesRead(late, [only.id])).toBe(1);
+  // A call that stalls for two seconds returns a cursor, and the next one reads another range.
+  await expect.poll(() => rangesRead(late, [only.id]), POLL).toBe(1);
   await Promise.all([first, second, only].map((request) => request.cancel()));
 });
 
