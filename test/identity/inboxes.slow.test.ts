@@ -111,7 +111,9 @@ async function waitingFor({ principal }: Actor): Promise<unknown[]> {
 
 test.each([1, 2])("a stored position of %i does not expose messages from before the inbox began", async (next) => {
   const name = `reused${next}`;
-  for (const text of ["private 1", "private 2"]) await sender.dm(`${sender.me.principal.owner}.${name}`, text);
+  // Of the messages to an actor without an inbox, the SDK sends only replies.
+  for (const text of ["private 1", "private 2"])
+    await sender.dm(`${sender.me.principal.owner}.${name}`, text, { replyTo: "earlier" });
   const actor = await goOffline(await signIn(name));
   await sender.dm(actor.id, "own");
   await expireTokens(store, actor.uid);
