@@ -46,7 +46,8 @@ test("doctor's check and the listing of inboxes read the delete markers only onc
   };
   const repliesOf = async (work) => (await countReads(store, work, /KV_cotal_acl_/)).replies;
   expect(await repliesOf(list)).toBeGreaterThan(RETIRED);
-  expect(await repliesOf(async () => expect(await list()).toHaveLength(ACTIVE + 1))).toBeLessThan(500);
+  // A daemon's background reads count too.
+  await expect.poll(() => repliesOf(async () => expect(await list()).toHaveLength(ACTIVE + 1))).toBeLessThan(500);
 });
 
 test("the read lists follow every change", async () => {

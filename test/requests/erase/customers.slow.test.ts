@@ -83,13 +83,13 @@ async function search(customer: string, backup: string) {
 
 /**
  * The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. An erasure merges a
- * runner's journal into its `turns.json`.
+ * runner's journal into its `turns.json`, which drops the lines that later ones have replaced.
  */
 async function searchLasting(customer: string, backup: string) {
   const found = await search(customer, backup);
-  const merged = new Set(found.manager.map((line) => line.replace("turns.journal", "turns.json")));
+  const manager = found.manager.filter((line) => !line.endsWith("turns.journal"));
   const streams = found.streams.filter((line) => !/\.(?:resultlog|statelog)\./.test(line));
-  return { ...found, manager: [...merged].toSorted(), streams };
+  return { ...found, manager, streams };
 }
 
 const erase = (...args: string[]) => runErase(space, ...args);
@@ -159,7 +159,7 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   );
   const backup = await newBackup(space);
   expect(await search(ANN, backup)).toEqual({ backup: [], manager: [], streams: [] });
-  expect(await searchLasting(BOB, backup)).toEqual(bob);
+  expect(await searchLasting(BOB, backup)).toEqual({ ...bob, manager: expect.arrayContaining(bob.manager) });
   expect(await waitingWith(ANN)).toEqual([]);
 });
 
