@@ -63,7 +63,8 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
       const options = target === "" ? {} : { target: await resolveCallTarget(session, endpoint, command, target) };
       const submitted = await submitIfAction(session, endpoint, command, input, options);
       if (submitted !== undefined) return awaitGoal(submitted, signal);
-      const { data } = await session.endpoints.call(endpoint, command, input, options);
+      // A call that waited for a restarting service could run after its turn was cancelled.
+      const { data } = await session.endpoints.call(endpoint, command, input, { ...options, retry: false });
       return formatObject({ result: data ?? null });
     },
   }),
