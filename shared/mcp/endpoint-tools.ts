@@ -63,8 +63,7 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
       const options = target === "" ? {} : { target: await resolveCallTarget(session, endpoint, command, target) };
       const submitted = await submitIfAction(session, endpoint, command, input, options);
       if (submitted !== undefined) return awaitGoal(submitted, signal);
-      // A call that waited for a restarting service could run after its turn was cancelled.
-      const { data } = await session.endpoints.call(endpoint, command, input, { ...options, retry: false });
+      const { data } = await session.endpoints.call(endpoint, command, input, { ...options, signal });
       return formatObject({ result: data ?? null });
     },
   }),

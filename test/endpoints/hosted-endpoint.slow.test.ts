@@ -263,6 +263,44 @@ describe("while no instance is running", () => {
     expect(await waiting).toMatchObject({ instanceId });
   });
 
+  test.each([undefined, true])(
+    "a call whose signal has aborted is not sent to the next one (retry: %s)",
+    async (retry) => {
+      const stopping = new AbortController();
+      const stopped = failure(say("x", { deadlineMs: 60_000, retry, signal: stopping.signal }));
+      const waiting = say("x", { deadlineMs: 60_000, retry, signal: new AbortController().signal });
+      await failure(say("x", { retry: false }));
+
+      stopping.abort();
+      expect(await stopped).toMatchObject(NOT_EXECUTED);
+      await hosting("new");
+
+      expect(await waiting).toEqual({ text: "x", by: "new" });
+    },
+  );
+
+  test("a handler's call waits for one only until its request is cancelled", async () => {
+    const agent = await sessions.minted({ actor: "agent", owner: "other", capabilities: [ENDPOINT] });
+    const calls = new Map<string, Promise<unknown>>();
+    agent.onRequest(
+      async ({ text, call }) => {
+        calls.set(text, call(ENDPOINT, "say", { text }, { deadlineMs: 60_000 }));
+        await calls.get(text);
+        return "said";
+      },
+      { concurrency: 2 },
+    );
+    const cancelled = await caller.request({ agent: agent.me.id }, "cancelled");
+    const kept = await caller.request({ agent: agent.me.id }, "kept");
+    await expect.poll(() => calls.size, { timeout: 20_000 }).toBe(2);
+
+    await cancelled.cancel();
+    expect(await failure(calls.get("cancelled"))).toMatchObject(NOT_EXECUTED);
+    await hosting("new");
+
+    expect(await kept.result()).toMatchObject({ text: "said" });
+  });
+
   test("a call that finds none before its deadline has not run", async () => {
     expect(await failure(say("x", { deadlineMs: 3000 }))).toMatchObject(NOT_EXECUTED);
   });

@@ -22,13 +22,15 @@ export type CallerOptions = TransportOptions & {
 /** A command's reply, and the instance that sent it. */
 export type CallResult = { readonly data: unknown; readonly instanceId: string; readonly epoch: number };
 
+export type CallOptions = TraceContext &
+  MadeForOption & {
+    readonly deadlineMs?: number;
+    /** Ends the wait of a caller that waits for a restarting instance (`restart-wait.ts`). */
+    readonly signal?: AbortSignal | undefined;
+  };
+
 /** Calls a built-in command once. Throws a `CotalError` if it fails. */
-export type Call = (
-  endpoint: string,
-  command: string,
-  args: unknown,
-  options?: TraceContext & MadeForOption & { readonly deadlineMs?: number },
-) => Promise<CallResult>;
+export type Call = (endpoint: string, command: string, args: unknown, options?: CallOptions) => Promise<CallResult>;
 
 /** A caller bound to one connection and one identity. */
 export function createCaller(options: CallerOptions): Call {
@@ -60,7 +62,7 @@ export async function callBuiltin<C extends BuiltinCluster, N extends CommandNam
   cluster: C,
   command: N,
   args: object,
-  options?: Parameters<Call>[3],
+  options?: CallOptions,
 ): Promise<Answer<C, N>> {
   addBuiltinEndpoint(cluster.endpoint, cluster);
   const { data } = await call(cluster.endpoint, command, args, options);

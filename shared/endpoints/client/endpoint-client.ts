@@ -81,6 +81,8 @@ export type RepeatOptions = {
   readonly retry?: boolean;
   /** Timeout for each attempt in milliseconds. Applies only to `read` commands with `retry`. */
   readonly attemptMs?: number;
+  /** Ends the waiting and retrying: the call fails with its last error. An attempt that has begun is not interrupted. */
+  readonly signal?: AbortSignal | undefined;
 };
 
 /** Options of `session.endpoints.scatter`. */
@@ -171,7 +173,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
     describe: (endpoint, deadlineMs = DEFAULT_DEADLINE_MS) => resolver.describe(endpoint, deadlineMs),
     resolve: (endpoint, command, deadlineMs = DEFAULT_DEADLINE_MS) => resolve(endpoint, command, deadlineMs),
     call: async (endpoint, command, args, callOptions = {}) => {
-      const { deadlineMs = DEFAULT_DEADLINE_MS, retry = false, attemptMs } = callOptions;
+      const { deadlineMs = DEFAULT_DEADLINE_MS, retry = false, attemptMs, signal } = callOptions;
       checkDeadline(deadlineMs);
       let resolved: VerifiedCommand | undefined;
       let refreshed = false;
@@ -214,6 +216,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         deadlineMs,
         shouldRetry: (error) => retry && mayRetryCall(error, resolved?.command.effect),
         attempt,
+        signal,
       });
     },
     cast: async (endpoint, command, args, callOptions = {}) => {

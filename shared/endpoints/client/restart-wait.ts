@@ -57,6 +57,7 @@ export function watchRestarts(call: Call, expected: readonly string[] = []): Res
         delay: BACKOFF,
         timeoutMs: waitMs - MIN_ATTEMPT_MS,
         isTimeoutStrict: true,
+        signal: options?.signal,
       };
       return retry(policy, (retries) => {
         if (retries === 0) return immediate(endpoint, command, args, options);

@@ -31,14 +31,16 @@ export type Attempts<T> = {
   readonly deadlineMs: number;
   readonly shouldRetry: (error: CotalError) => boolean;
   readonly attempt: (leftMs: number) => Promise<T>;
+  readonly signal?: AbortSignal | undefined;
 };
 
-/** Retries until success, a non-retryable error, or the deadline. Throws the last error. */
-export function withRetries<T>(clock: RetryClock, { deadlineMs, shouldRetry, attempt }: Attempts<T>): Promise<T> {
+/** Retries until success, a non-retryable error, the deadline or an abort. Throws the last error. */
+export function withRetries<T>(clock: RetryClock, attempts: Attempts<T>): Promise<T> {
+  const { deadlineMs, shouldRetry, attempt, signal } = attempts;
   const deadline = clock.now() + deadlineMs;
   const delay = (retries: number): number => Math.floor(backoffDelay(BACKOFF, retries, clock.jitter));
   return retry(
-    { retryIf: shouldRetry, delay, timeoutMs: deadlineMs, isTimeoutStrict: true, wrapsErrors: true, clock },
+    { retryIf: shouldRetry, delay, timeoutMs: deadlineMs, isTimeoutStrict: true, wrapsErrors: true, clock, signal },
     () => attempt(Math.max(1, Math.floor(deadline - clock.now()))),
   );
 }

@@ -102,7 +102,7 @@ async function answer(
     traceparent: terms?.traceparent,
     tracestate: terms?.tracestate,
     call: (endpoint, command, args, options) =>
-      server.session.endpoints.call(endpoint, command, args, { ...inherited, ...options }),
+      server.session.endpoints.call(endpoint, command, args, { ...inherited, signal: work.signal, ...options }),
     submit: (endpoint, command, args, options) =>
       server.session.submit(endpoint, command, args, { ...inherited, ...options }),
     ask: askFor(server.session, item, (change) => {

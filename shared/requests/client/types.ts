@@ -103,7 +103,10 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
 /** A request, and what its handler can do for it. */
 export type RequestInProgress = IncomingRequest &
   Pick<RequestWork, "requester" | "madeFor"> & {
-    /** Like `session.endpoints.call`, but the service gets this request's requester and trace. */
+    /**
+     * Like `session.endpoints.call`, but the service gets this request's requester and trace. Once `signal` has aborted,
+     * it does not wait for a service or retry.
+     */
     readonly call: EndpointClient["call"];
     /**
      * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against

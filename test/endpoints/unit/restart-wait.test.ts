@@ -1,7 +1,7 @@
 /** Which calls wait for a restarting daemon. test/cluster/week.slow.test.ts restarts real ones. */
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { callTimeoutError, noRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
-import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
+import { RESTART_MS, watchRestarts, withRestartWait } from "../../../shared/endpoints/client/restart-wait.ts";
 
 const ABSENT = noRespondersError("manager", "manager ps");
 const REPLY = { data: [] };
@@ -34,4 +34,24 @@ test("a daemon that stays away fails the call with the error that it would have 
   const call = watchRestarts(send, ["manager"]).waiting();
 
   await expect(call("manager", "ps", undefined, { deadlineMs: 2300 })).rejects.toBe(ABSENT);
+});
+
+test("calls fail at once when a service has been away for longer than a restart takes, until it has answered", async () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  const send = vi.fn<() => Promise<unknown>>().mockRejectedValue(ABSENT);
+  const client = withRestartWait({ call: send });
+  const call = (options = {}) => client.call("com.example.math", "add", undefined, options);
+  for (const ms of [0, RESTART_MS / 2]) {
+    now.mockReturnValue(ms);
+    await expect(call({ signal: AbortSignal.abort() })).rejects.toBe(ABSENT);
+  }
+
+  now.mockReturnValue(RESTART_MS);
+  send.mockResolvedValue(REPLY).mockRejectedValueOnce(ABSENT);
+  await expect(call()).rejects.toBe(ABSENT);
+
+  await call();
+  send.mockRejectedValueOnce(ABSENT);
+  expect(await call()).toBe(REPLY);
 });
