@@ -1,11 +1,12 @@
 /** Two customers use a team through one shop, and one of them is erased. */
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { globSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { readJournaled } from "../../../services/manager/runner/journal/journal.ts";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import { clientOf, issueFullToken, issueToken, messageOf, startListener } from "../../a2a/support.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
-import { newBackup, runErase, searchFolder, searchStreams } from "./markers.ts";
+import { markersIn, newBackup, runErase, searchFolder, searchStreams } from "./markers.ts";
 import { until } from "../../support/until.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import { blocksOf, readPage } from "../../docs/pages.ts";
@@ -81,13 +82,19 @@ async function search(customer: string, backup: string) {
   };
 }
 
-/**
- * The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. An erasure merges a
- * runner's journal into its `turns.json`, which drops the lines that later ones have replaced.
- */
+/** Searches each runner's current state. Its two files also hold replaced values, until a compaction drops those. */
+function searchRunnerStates(customer: string): string[] {
+  return globSync("**/turns.json", { cwd: managerData }).flatMap((path) => {
+    const state = JSON.stringify(readJournaled(join(managerData, dirname(path))));
+    return markersIn(Buffer.from(state), customer).map((marker) => `${marker} in the state of ${dirname(path)}`);
+  });
+}
+
+/** The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. */
 async function searchLasting(customer: string, backup: string) {
   const found = await search(customer, backup);
-  const manager = found.manager.filter((line) => !line.endsWith("turns.journal"));
+  const otherFiles = found.manager.filter((line) => !/turns\.(?:json|journal)$/.test(line));
+  const manager = [...otherFiles, ...searchRunnerStates(customer)];
   const streams = found.streams.filter((line) => !/\.(?:resultlog|statelog)\./.test(line));
   return { ...found, manager, streams };
 }
@@ -143,6 +150,7 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   const inBackup = "address content context data first id metadata name second text thread ticket";
   expect(words(ann.backup)).toEqual(inBackup.split(" "));
   expect(words(ann.manager)).toEqual(expect.arrayContaining(["address", "content", "name", "text", "ticket"]));
+  expect(searchRunnerStates(BOB)).not.toEqual([]);
 
   const [{ text: example }] = blocksOf(readPage("docs/operate/erase.md"));
   const report = await erase(...example.trim().replace("customer-17", `${ANN}-context`).split(" ").slice(3));

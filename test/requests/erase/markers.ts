@@ -26,7 +26,7 @@ function* decoded(bytes: Buffer, depth = 0): Generator<string> {
 }
 
 /** A customer's markers are its name, a hyphen and a word, such as `annx-text`. */
-const markersIn = (bytes: Buffer, customer: string): string[] =>
+export const markersIn = (bytes: Buffer, customer: string): string[] =>
   [...decoded(bytes)].flatMap((text) => text.match(new RegExp(`${customer}-[a-z]+`, "g")) ?? []);
 
 const distinct = (found: string[]): string[] => [...new Set(found)].toSorted();
