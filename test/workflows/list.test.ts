@@ -2,6 +2,7 @@
 import { type NatsConnection, connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { eraseRuns } from "../../services/workflow/commands/erase.ts";
+import { relativesOf } from "../../services/workflow/commands/fork-check.ts";
 import { listRuns } from "../../services/workflow/commands/list.ts";
 import type { HostContext } from "../../services/workflow/context.ts";
 import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
@@ -91,4 +92,19 @@ test("an erasure reads an owner's runs and actors only once, and still notices a
 
   await bucket.prune("state.run2");
   expect((await erase())[0]).toMatchObject({ hasPrunedRuns: true, oldRuns: 239 });
+});
+
+test("a fork's check reads only the runs that forks link to it, finished or not, also if another host made them", async () => {
+  const { host, bucket } = await hostWithRuns(nc, "forks", 1000);
+  const [finished, running] = [rowOf(1), rowOf(4)];
+  const origins = { child: "run1", grandchild: "child", sibling: "run1", stranger: "run2" };
+  for (const [runId, run] of Object.entries(origins)) {
+    const row = runId === "sibling" ? running : finished;
+    await bucket.tryCreate(`state.${runId}`, { ...row, runId, forkedFrom: { run, step: "/call:ship#0" } });
+  }
+
+  const [relatives, replies] = await withReplies(nc, () => relativesOf(host.table, "child"));
+
+  expect(relatives.map(({ runId }) => runId).toSorted()).toEqual(["grandchild", "run1", "sibling"]);
+  expect(replies).toBeLessThan(20);
 });

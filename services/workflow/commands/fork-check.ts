@@ -15,6 +15,7 @@ import { type Reuse, findUndos, hasChanged } from "./find-undos.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";
+import type { RunTable } from "../store/run-table.ts";
 import { isOverridden, overrideFlag } from "./repeats.ts";
 import { type RunWithJournal, isRetired, mayNeed, promptedAgents, stoppedBy } from "./stopped-agents.ts";
 
@@ -40,7 +41,7 @@ export async function assertSafeFork(host: HostContext, fork: Fork): Promise<voi
   }
   const reuse = reuseAt(fork.journal, fork.step, fork.copied);
   const sharesWork = fork.copied.some(hasChanged) || fork.adopted.length > 0;
-  const family = sharesWork ? [fork, ...(await relativesOf(host, fork.row))] : [];
+  const family = sharesWork ? await familyOf(host, fork) : [];
   const found = [
     ...(await undoneSteps(host, fork, family, reuse)),
     ...(await repeatedChildren(host, fork, reuse)),
@@ -104,18 +105,26 @@ function undosIn({ runId, end, cleanedUp }: RunRow, journal: readonly JournalEnt
 }
 
 /** Returns the other runs that are linked to this one by forks, and so may share its steps. */
-async function relativesOf(host: HostContext, row: RunRow): Promise<RunWithJournal[]> {
-  const { table } = host;
+export async function relativesOf(table: RunTable, origin: string): Promise<RunRow[]> {
+  await table.catchUp();
   const links: (readonly [string, string])[] = [];
-  for await (const { runId, forkedFrom } of table.stored()) if (forkedFrom) links.push([runId, forkedFrom.run]);
-  const family = new Set([row.runId]);
-  const relatives: RunWithJournal[] = [];
+  for (const { runId, forkedFrom } of [...table.open(), ...table.indexed()])
+    if (forkedFrom) links.push([runId, forkedFrom.run]);
+  const family = new Set([origin]);
+  const relatives: RunRow[] = [];
   for (const runId of family) {
     for (const linked of links.filter((link) => link.includes(runId)).flat()) family.add(linked);
-    const relative = runId === row.runId ? undefined : await table.read(runId);
-    if (relative !== undefined) relatives.push({ row: relative, journal: await journalOf(host, relative) });
+    const relative = runId === origin ? undefined : await table.read(runId);
+    if (relative !== undefined) relatives.push(relative);
   }
   return relatives;
+}
+
+async function familyOf(host: HostContext, fork: Fork): Promise<RunWithJournal[]> {
+  const family: RunWithJournal[] = [fork];
+  for (const row of await relativesOf(host.table, fork.row.runId))
+    family.push({ row, journal: await journalOf(host, row) });
+  return family;
 }
 
 async function stoppedAgents(

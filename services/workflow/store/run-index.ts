@@ -15,14 +15,15 @@ export type RunTraits = Pick<RunRow, "startedBy" | "starterUid" | "name" | "sche
   readonly hasError: boolean;
 };
 export type RunPosition = Pick<RunRow, "runId" | "createdAt">;
-export type IndexedRun = RunPosition & {
-  readonly traits: RunTraits;
-  readonly endedAt: number;
-  /** From `directOrigins`, if there are any. */
-  readonly origins?: readonly string[];
-  /** When the run ended, if a clean-up of it failed. */
-  readonly cleanUpFailedAt?: number;
-};
+export type IndexedRun = RunPosition &
+  Pick<RunRow, "forkedFrom"> & {
+    readonly traits: RunTraits;
+    readonly endedAt: number;
+    /** From `directOrigins`, if there are any. */
+    readonly origins?: readonly string[];
+    /** When the run ended, if a clean-up of it failed. */
+    readonly cleanUpFailedAt?: number;
+  };
 
 export function traitsOf(row: RunRow): RunTraits {
   const { startedBy, starterUid, name, schedule, programHash } = row;
@@ -60,7 +61,7 @@ export function createRunIndex(): RunIndex {
   let sorted: IndexedRun[] | undefined;
 
   const entryOf = (row: RunRow): IndexedRun | undefined => {
-    const { runId, createdAt, end } = row;
+    const { runId, createdAt, end, forkedFrom } = row;
     if (row.cleanedUp !== true || end === undefined) return undefined;
     const own = traitsOf(row);
     const key = JSON.stringify(own);
@@ -73,6 +74,7 @@ export function createRunIndex(): RunIndex {
       traits,
       endedAt: end.at,
       ...(origins.length > 0 && { origins }),
+      ...(forkedFrom && { forkedFrom }),
       ...(hasFailedCleanUps(row) && { cleanUpFailedAt: end.at }),
     };
   };
