@@ -66,6 +66,12 @@ test.each([
   ["services: {auth: {environment: !override [COTAL_AUTH_ROLES=plane]}}", /^COTAL_AUTH_ROLES in own.yml .*primary$/],
   ['services: {auth: {environment: {COTAL_AUTH_FACE: "${FACE}"}}}', /^COTAL_AUTH_FACE in own.yml .*LOOPBACK$/],
   ["manager:\n  env:\n    COTAL_MANAGER_EXECUTION: none", /^COTAL_MANAGER_EXECUTION in own.yml .*forward$/],
+  ["kind: Service\n---\nenv: {COTAL_AUTH_ROLES: plane}", /^COTAL_AUTH_ROLES in own.yml .*primary$/],
+  [
+    "env:\n  A: 1\n  COTAL_AUTH_ROLES: a: secret",
+    /^\S+own.yml:3: invalid YAML, so its settings were not checked; correct the file$/,
+  ],
+  ["other: [", /^$/],
   ["env: {COTAL_IDP_ISSUER: https://example.com}", /^$/],
   ['services: {cli: {environment: {COTAL_STRICT: "${COTAL_STRICT:-true}", COTAL_BROKER_SYNC: null}}}', /^$/],
   ["env: {COTAL_STRICT: true} # COTAL_AUTH_FACE: 1", /^$/],
