@@ -23,6 +23,7 @@ ROUTE = "/service-endpoint-authority"
 # Until the service is registered, its address may be wrong. Afterwards it waits without a limit.
 FIRST_ATTEMPTS = 30
 MAX_DELAY = 10
+RECONNECT_DELAY = 2
 # After these denials, the same request can still succeed.
 TEMPORARY = {"registration-pending", "expired"}
 STATES = {"approval-required", "registered", "credential", "ready"}
@@ -48,7 +49,13 @@ class UnattendedService(UserService):
         try:
             while True:
                 tokens = await self._renew()
-                previous, nc = nc, await self._connect(tokens)
+                try:
+                    previous, nc = nc, await self._connect(tokens)
+                except (OSError, nats.errors.Error) as error:
+                    # The broker also rejects a valid token if the auth service does not answer in time.
+                    logging.warning("cannot connect to the broker: %r", error)
+                    await asyncio.sleep(RECONNECT_DELAY)
+                    continue
                 await self._request("ready", "access", tokens["accessToken"], witness=witness)
                 if previous and previous.is_connected:
                     await previous.drain()

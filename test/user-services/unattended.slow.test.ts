@@ -55,8 +55,8 @@ async function assigned(label) {
 }
 
 /** Each starts the service with the ID token in `tokenFile`, if that exists. `ended` resolves with the error's text. */
-function inPython({ endpoint, stateFile }, url, tokenFile) {
-  const args = ["--server", space.url, "--exchange", url, "--token-file", tokenFile, "unattended", endpoint, stateFile];
+function inPython({ endpoint, stateFile, server = space.url }, url, tokenFile) {
+  const args = ["--server", server, "--exchange", url, "--token-file", tokenFile, "unattended", endpoint, stateFile];
   const child = execa(PYTHON, ["-B", MAIN, ...args], { reject: false, stdin: "ignore" });
   onTestFinished(() => void child.kill("SIGKILL"));
   const [approval, ready] = [Promise.withResolvers(), Promise.withResolvers()];
@@ -206,6 +206,29 @@ test.each(PROGRAMS)(
     await second.stop();
   },
   60_000,
+);
+
+test.each(PROGRAMS)(
+  "$label: a service serves again after its logins have failed for a while",
+  async ({ label, start }) => {
+    const service = await assigned(`outage${label}`);
+    const tokenFile = join(space.root, `outage-${label}.token`);
+    writeFileSync(tokenFile, await user().idToken());
+    const link = await startLink(Number(new URL(space.url).port));
+    const running = start({ ...service, server: link.url }, user().exchange().url, tokenFile);
+    await json("approve", await running.approval());
+    await running.ready();
+    await json("service", "allow", service.endpoint, "cli");
+
+    let attempts = 0;
+    link.onConnection(() => (attempts += 1));
+    link.block(true);
+    await expect.poll(() => attempts, WAIT).toBeGreaterThan(1);
+    link.block(false);
+
+    await expect.poll(() => call(service.endpoint), WAIT).toMatchObject({ code: 0, out: '"A CALL"\n' });
+    await running.stop();
+  },
 );
 
 async function approved(service, commands) {
