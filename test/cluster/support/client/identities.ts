@@ -5,10 +5,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectNats } from "@nats-io/transport-node";
 import { repeatDuringFailover } from "../../../../cli/identity/actors/calls.ts";
 import { exchangeOnce } from "../../../../shared/local/sign-in/sign-in.ts";
+import { eachPage } from "../../../../shared/core/async/each-page.ts";
 import { trackAuthenticator } from "../../../../shared/core/broker/connection/authenticator.ts";
 import { connId } from "../../../../shared/core/contract/principals.ts";
 import type { ExchangedBearer } from "../../../../shared/identity/client/exchange.ts";
-import { ActorRevokeAnswer } from "../../../../shared/identity/contract/shapes.ts";
+import { ActorListAnswer, ActorRevokeAnswer } from "../../../../shared/identity/contract/shapes.ts";
 import { type Session, connect } from "../../../../shared/sdk/index.ts";
 import type { EventOf } from "../history.ts";
 import { SPACE, brokerUrl } from "../topology.ts";
@@ -26,6 +27,11 @@ export const PROBE_INTERVAL_MS = 2000;
 const REVOKE_DEADLINE_MS = 45_000;
 /** Connected guests that wait for their revocation, so that revocations can go on while no actor can be created. */
 const SPARE_GUESTS = 5;
+export const CLEAN_UP_INTERVAL_MS = 30_000;
+
+/** The actors that this process is creating, keeps connected or is revoking. */
+const inUse = new Set<string>();
+let isCleaningUp = false;
 
 const exchange = (actor: string): Promise<ExchangedBearer> => exchangeOnce({ state, space: SPACE }, actor);
 const signIn = (actor: string): Promise<Session> => connect({ ...login(actor), presence: false });
@@ -36,8 +42,7 @@ export function identityWork({ session: own, operator }: Application): Work[] {
 
   let creating = 0;
 
-  const addGuest = async (id: string): Promise<undefined> => {
-    const actor = id.replaceAll("-", "_");
+  const addGuest = async (actor: string): Promise<undefined> => {
     await operator.call("auth", "actor-grant", { owner, actor, allowPublish: [GUEST_CHANNEL] });
     const session = await signIn(actor);
 
@@ -52,9 +57,18 @@ export function identityWork({ session: own, operator }: Application): Work[] {
     return undefined;
   };
 
-  const createGuest: Work["perform"] = (id) => {
+  const createGuest: Work["perform"] = async (id) => {
+    const actor = id.replaceAll("-", "_");
+    inUse.add(actor);
     creating += 1;
-    return addGuest(id).finally(() => (creating -= 1));
+    try {
+      return await addGuest(actor);
+    } catch (error) {
+      inUse.delete(actor);
+      throw error;
+    } finally {
+      creating -= 1;
+    }
   };
 
   const revokeGuest: Work["perform"] = async () => {
@@ -71,6 +85,8 @@ export function identityWork({ session: own, operator }: Application): Work[] {
     } catch (error) {
       await session.close();
       throw error;
+    } finally {
+      inUse.delete(actor);
     }
     appendFileSync(REVOKED_FILE, `${JSON.stringify({ actor, token })}\n`);
     void postUntilClosed(actor, session);
@@ -89,6 +105,29 @@ export function identityWork({ session: own, operator }: Application): Work[] {
     { kind: "revoke", canBegin: () => guests.length > 0, perform: revokeGuest },
     { kind: "new-actor", canBegin: () => guests.length + creating < SPARE_GUESTS, perform: createGuest },
   ];
+}
+
+/**
+ * Revokes, one at a time, this machine's guests whose creation or revocation failed, or whose client was killed.
+ * Otherwise each fault would leave inboxes behind, and the load on the brokers would grow throughout a long trial.
+ */
+export async function revokeAbandonedGuests({ session, operator }: Application): Promise<void> {
+  if (isCleaningUp) return;
+  isCleaningUp = true;
+  const { owner } = session.me.principal;
+  const readPage = async (at: object) =>
+    ActorListAnswer.parse((await operator.call("auth", "actor-list", { owner, onlyActive: true, ...at })).data);
+  try {
+    for await (const { actors } of eachPage(readPage)) {
+      const abandoned = actors.filter(({ actor }) => actor.startsWith(`new_actor_${machine}_`) && !inUse.has(actor));
+      for (const { actor } of abandoned)
+        await operator.call("auth", "actor-revoke", { owner, actor }, { deadlineMs: REVOKE_DEADLINE_MS });
+    }
+  } catch (error) {
+    log("revoking abandoned guests", error);
+  } finally {
+    isCleaningUp = false;
+  }
 }
 
 export function revokedGuests(): Guest[] {

@@ -4,9 +4,16 @@ import { join } from "node:path";
 import { answerParent } from "../../../bench/support/child.ts";
 import { connectStoreObserver } from "../../../support/spaces/store-observer.ts";
 import { DAEMONS, type MachineName, brokerUrl, healthPort } from "../topology.ts";
-import { startApplication } from "./application.ts";
+import { type Application, startApplication } from "./application.ts";
 import { machine, root } from "./context.ts";
-import { PROBE_INTERVAL_MS, identityWork, revokedGuests, tryToSignIn } from "./identities.ts";
+import {
+  CLEAN_UP_INTERVAL_MS,
+  PROBE_INTERVAL_MS,
+  identityWork,
+  revokeAbandonedGuests,
+  revokedGuests,
+  tryToSignIn,
+} from "./identities.ts";
 import { otherClients } from "./other-clients.ts";
 import { returningActor } from "./returning.ts";
 import { setUpSpace, useOneReplica } from "./set-up.ts";
@@ -23,11 +30,14 @@ export type Job =
   /** Plants a loss, for the test of the checker. */
   | { readonly name: "delete-message"; readonly stream: string; readonly subject: string };
 
+let started: Promise<Application> | undefined;
 let workload: Promise<Work[]> | undefined;
 let timers: Promise<NodeJS.Timeout[]> | undefined;
 
+const startOnce = (): Promise<Application> => (started ??= startApplication());
+
 function connectOnce(): Promise<Work[]> {
-  workload ??= startApplication().then(async (application) => [
+  workload ??= startOnce().then(async (application) => [
     ...workloadOf(application),
     ...identityWork(application),
     ...(await otherClients(application)),
@@ -38,7 +48,12 @@ function connectOnce(): Promise<Work[]> {
 
 async function startWork(maxRequests?: number): Promise<NodeJS.Timeout[]> {
   const probeNewest = (): void => void Promise.all(revokedGuests().slice(-1).map(tryToSignIn));
-  return [setInterval(probeNewest, PROBE_INTERVAL_MS), schedule(await connectOnce(), maxRequests)];
+  const cleanUp = (): void => void startOnce().then(revokeAbandonedGuests);
+  return [
+    setInterval(probeNewest, PROBE_INTERVAL_MS),
+    schedule(await connectOnce(), maxRequests),
+    setInterval(cleanUp, CLEAN_UP_INTERVAL_MS),
+  ];
 }
 
 /** The broker's check fails until all its replicas have caught up, and briefly whenever a consumer is created. */
