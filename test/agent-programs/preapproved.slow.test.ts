@@ -114,22 +114,29 @@ describe("Claude Code as the coder", () => {
     ["--coder", "strict"],
   ])("an explicit ask, with %s %s, asks about the checks too", async (...flags) => {
     setRules({ allow: ALLOW });
-    const { questions } = await underCotal(["npm test", "git add -A"], { flags });
+    const { questions } = await underCotal(["npm test", "git add -A"], { flags: [...flags, "--no-sandbox"] });
     expect(questions).toEqual(about("npm test", "git add -A"));
   });
 
-  test("without a terminal, the checks run but the person's rules are not used", async () => {
-    const { task } = scriptFor(["npm test", "git add -A"]);
-    const { runId } = JSON.parse((await run(...COTAL, ...task, "--detach", "--json")).stdout.split("\n").at(-1));
-    const approvals = async () => (await run(...COTAL, "approvals", "--json")).stdout;
-    await expect.poll(approvals, { ...PATIENCE, interval: 1000 }).toContain("git add -A");
-    await run(...COTAL, "run", "cancel", runId);
-  });
+  test.each([
+    { flags: [], asked: "$ npm test" },
+    { flags: ["--no-sandbox"], asked: "$ git add -A" },
+  ])(
+    "without a terminal, the person's rules are not used, and with $flags the first question is $asked",
+    async ({ flags, asked }) => {
+      const { task } = scriptFor(["npm test", "git add -A"]);
+      const { stdout } = await run(...COTAL, ...task, ...flags, "--detach", "--json");
+      const { runId } = JSON.parse(stdout.split("\n").at(-1));
+      const approvals = async () => (await run(...COTAL, "approvals", "--json")).stdout;
+      await expect.poll(approvals, { ...PATIENCE, interval: 1000 }).toContain(asked);
+      await run(...COTAL, "run", "cancel", runId);
+    },
+  );
 
-  test("--choose-permissions changes the answer, and the checks still need no question", async () => {
+  test("--choose-permissions changes the answer, and without a sandbox the checks still need no question", async () => {
     const { questions } = await underCotal(["npm test", "git add -A"], {
       choice: "a",
-      flags: ["--choose-permissions"],
+      flags: ["--choose-permissions", "--no-sandbox"],
     });
     expect(questions).toEqual(about("git add -A"));
   });

@@ -75,7 +75,7 @@ async function askForChoice({ out }: Context, { file, patterns }: OwnRules): Pro
   if (hasSandbox()) choices.set("s", ["  [s] confine the agents to a sandbox, in which they need not ask"]);
   choices.set("a", ["  [a] ask me each time"]);
   out.lines(
-    "The coder asks before it runs a command other than the project's checks.",
+    "The coder asks before it runs a command.",
     "For the tasks that you start at a terminal in this project, Cotal can:",
     ...[...choices.values()].flat(),
   );

@@ -143,8 +143,8 @@ export async function prepareTask(
     const next = "declare the command test, or rename a quick check to test";
     throw notExecuted(ErrorCode.FailedPrecondition, "cotal.yaml has quick checks, but the project has no tests", next);
   }
-  // Whoever has asked for a sandbox may rely on the checks having fewer rights than the coder's own commands.
-  const mayRunChecks = !firstCoder.hasChosenSandbox && !reviewer.hasChosenSandbox;
+  // In a sandbox, the coder's own commands can read its key, and the checks that Cotal runs cannot.
+  const mayRunChecks = !firstCoder.isSandboxed && !reviewer.isSandboxed;
   const checks = mayRunChecks ? found.scripts.filter(({ length }) => length <= MAX_PREAPPROVED_LENGTH) : [];
   const claudeRules = [...choice.claudeRules];
   const hasPreapproved = checks.length + claudeRules.length > 0;
