@@ -14,15 +14,19 @@ describeBehaviours("codex", (agents) => {
     for (const file of ["auth.json", "rules"]) rmSync(inHome(file), { recursive: true, force: true });
   });
 
-  test("in a project that its user trusts, a denied edit blocks the turn, a peer cannot name a skill, and the user's allow rules cause a warning", async () => {
-    writeFiles(inHome(""), {
-      "rules/default.rules": 'prefix_rule(pattern=["npm", "test"], decision="allow")\n',
-      "skills/private/SKILL.md": "---\nname: private\ndescription: A skill\n---\nPAPAYA\n",
-    });
+  test("the user's allow rules cause a warning if it must ask, and keep it from starting under deny", async () => {
+    writeFiles(inHome(""), { "rules/default.rules": 'prefix_rule(pattern=["npm", "test"], decision="allow")\n' });
+    const agent = await agents().start("warned", { permissions: "ask" });
+    expect(agent.runner.status().warning).toContain("default.rules allows without asking");
+    await agent.runner.stop();
+    await expect(agents().start("refused", { permissions: "deny" })).rejects.toThrow("whatever the persona forbids");
+  });
+
+  test("in a project that its user trusts, a denied edit blocks the turn, and a peer cannot name a skill", async () => {
+    writeFiles(inHome(""), { "skills/private/SKILL.md": "---\nname: private\ndescription: A skill\n---\nPAPAYA\n" });
     const trusted = `[projects."${join(agents().machine.home, "blocked")}"]\ntrust_level = "trusted"\n`;
     writeFiles(inHome(""), { "config.toml": CODEX_CONFIG + trusted });
     const agent = await agents().start("blocked", { permissions: "deny" }, PERMISSIVE_SETTINGS.codex);
-    expect(agent.runner.status().warning).toContain("default.rules allows without asking");
     const result = await agent.work({ write: "file", text: "text" });
     expect(result).toMatchObject({ status: "blocked", note: expect.stringContaining("denied") });
     await agent.work({ shell: "touch made-command" });

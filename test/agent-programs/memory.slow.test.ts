@@ -166,7 +166,9 @@ async function startAfterAlice(
 ) {
   const { model, home } = agents.machine;
   const name = conversations === "shared" ? "control" : "support";
-  const agent = await agents.start(name, { conversations, permissions: scenario.permissions });
+  // Otherwise the control could not read the transcript of its earlier conversation either.
+  const limits = conversations === "shared" && { sandbox: false };
+  const agent = await agents.start(name, { conversations, permissions: scenario.permissions, ...limits });
   const place = { home, cwd: agent.cwd, name };
   const ask = async (sender, thread: string, text: string, step: Script[number]) =>
     (await sender.request({ agent: agent.id }, `${text} ${model.script(step, OK)}`, { thread })).result();

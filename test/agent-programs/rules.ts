@@ -98,7 +98,8 @@ export function describeRules(preset: PresetName, agents: () => RealAgents): voi
       await agent.runner.call("decide", { id: second.id, allow: true });
       expect((await bob.result()).text).toContain("reset for me");
       await agent.runner.call("decide", { id: first.id, allow: false });
-      expect((await ann.result()).text).toMatch(/denied|rejected|refused/i);
+      // Codex and Gemini CLI tell their model that the user has cancelled the call.
+      expect((await ann.result()).text).toMatch(/denied|rejected|refused|cancell?ed/i);
       expect(tools.calls).toMatchObject([{ meta: { "ai.cotal.requester": { id: `${OWNER}.bob`, thread: "t" } } }]);
     });
   });

@@ -23,6 +23,7 @@ import {
 } from "./release.ts";
 
 const DAEMONS = withDaemons();
+const FIFTH_RELEASE_SLEEP_AFTER_MS = 3 * 86_400_000;
 const operatorFile = ({ state }: Cli) => trustPaths(state).operatorCreds("lab");
 const sleeping = ({ state }: Cli) => runningStack(state)?.sleeping;
 
@@ -32,9 +33,9 @@ async function isServed({ state }: Cli): Promise<boolean> {
   return checks.flat().some((check) => check === undefined || spaceOfCheck(check.name) === "lab");
 }
 
-async function expectToFallAsleep(cli: Cli) {
+async function expectToFallAsleep(cli: Cli, sleepAfterMs = SLEEP_AFTER_MS) {
   await cli.json("space", "show", "--space", "lab");
-  const past = new Date(Date.now() - SLEEP_AFTER_MS - 1000);
+  const past = new Date(Date.now() - sleepAfterMs - 1000);
   utimesSync(launcherPaths(cli.state).used("lab"), past, past);
   await expect.poll(() => sleeping(cli), POLL).toEqual(["lab"]);
   await expect.poll(() => isServed(cli), POLL).toBe(false);
@@ -53,7 +54,7 @@ describe.skipIf(!hasRelease)("the SDK", { timeout: 600_000 }, () => {
     const [released, upgraded] = [cliAt(await installRelease(FIFTH_RELEASE), home), cliAt(CHECKOUT, home)];
     await released.up(DAEMONS);
     await released.json("space", "add", "lab");
-    await expectToFallAsleep(released);
+    await expectToFallAsleep(released, FIFTH_RELEASE_SLEEP_AFTER_MS);
     await released.json("down");
 
     const server = await upgraded.up(DAEMONS);
