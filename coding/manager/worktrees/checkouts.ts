@@ -64,10 +64,13 @@ function worktreeArguments(head: Head): string[] {
   return head.start === undefined ? [head.branch] : ["--no-track", "-b", head.branch, head.start];
 }
 
+/** Every caller must state `untrusted`, because it selects the clone's group, by which the firewall restricts its code. */
+type NewCheckout = Checkout & { readonly untrusted: WorktreeRecord["untrusted"] };
+
 /** No code runs in a reviewer's copy, and its agent must reach its model, which can be on a private network. */
 export async function addCheckout(
   { git, spares, clones }: Tools,
-  { repository, path, untrusted }: Checkout & Pick<WorktreeRecord, "untrusted">,
+  { repository, path, untrusted }: NewCheckout,
   head: Head,
   { isReviewerCopy = false } = {},
 ): Promise<void> {

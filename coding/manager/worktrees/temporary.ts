@@ -37,7 +37,7 @@ export async function withTemporaryCheckout<T>(
   try {
     // An interrupted attempt can have left the directory behind.
     await discardCheckout(tools, checkout);
-    await addCheckout(tools, checkout, { commit });
+    await addCheckout(tools, { repository, path, untrusted }, { commit });
     return await task(checkout);
   } finally {
     copies.delete(checkout);

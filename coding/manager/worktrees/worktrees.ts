@@ -445,7 +445,7 @@ export class Worktrees {
     this.records.save(record, { ...fields, state: "disposable" });
     await discardCheckout(this.tools, worktree);
     const isShared = this.tools.clones?.isRequiredForWorktree(this.recordAt(path)) !== true;
-    await addCheckout(this.tools, worktree, { branch, start: tip === undefined ? start : undefined, isShared });
+    await addCheckout(this.tools, fields, { branch, start: tip === undefined ? start : undefined, isShared });
     const synced = this.tools.clones?.has(path) === true ? (tip ?? start) : undefined;
     return this.records.save(record, { state: "checked-out", synced });
   }
