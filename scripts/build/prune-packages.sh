@@ -4,11 +4,12 @@
 set -eu
 cd "$1"
 # Node runs no TypeScript inside node_modules.
-find . -type f \( -name '*.map' -o -name '*.ts' -o -name '*.mts' -o -name '*.cts' -o -name '*.md' \) \
+find . -type f \( -name '*.map' -o -name '*.ts' -o -name '*.mts' -o -name '*.cts' -o -name '*.flow' -o -name '*.md' -o -name '*.mdx' \) \
   ! -iname '*licen[cs]e*' ! -iname '*notice*' ! -iname 'copying*' -delete
 # Copies for bundlers and browsers.
 rm -rf @opentelemetry/*/build/esm @opentelemetry/*/build/esnext protobufjs/dist @vue/*/dist/*.global* @vue/*/dist/*.esm-browser*
-# The data of a package's own tests, and addons for other systems and for the Bare runtime.
-rm -rf bintrees/test bare-*/prebuilds
+# Packages' own tests, and addons for other systems and for the Bare runtime.
+rm -rf bintrees/test fastify/test fast-json-stringify/test find-my-way/test avvio/test pino/test bare-*/prebuilds
+find . -type d -path '*/fast-uri/test' -prune -exec rm -r {} +
 find . -type f -path '*/prebuilds/*' \( -name '*.bare' -o ! -path '*/prebuilds/linux*' \) -delete
 find . -type d -empty -delete

@@ -65,7 +65,8 @@ test("the manager's image adds at most 200 MB to its base", STARTS, async () => 
 
 test("every dependency still loads after its unused files are deleted, and so do Git's programs", STARTS, async () => {
   const program = `for (const name of process.argv.slice(1)) await import(name); console.log("loaded")`;
-  const names = Object.keys(manifest.dependencies);
+  // That package has no main module.
+  const names = Object.keys(manifest.dependencies).map((name) => name.replace("@exodus/bytes", "$&/encoding.js"));
   const { stdout } = await inImage`docker ${RUN} ${IMAGE} node --input-type=module -e ${program} ${names}`;
   expect(stdout).toEqual(["loaded"]);
   const git = "cd /tmp && git init -q a && git clone -q file:///tmp/a b && git lfs version && perl -MFile::Copy -e 1";

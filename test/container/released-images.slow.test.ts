@@ -34,7 +34,9 @@ const [IMAGE, CORE, BASE] = [
 describe.skipIf(!hasRelease)("docker compose config", () => {
   const both = async (commit: string, env: Record<string, string>) => {
     const root = await extractRelease(commit, "docker-compose.yml", "deploy");
-    return [await servicesAt(root, env), await servicesAt(CHECKOUT.root, env)] as const;
+    // Those releases had an older Node by default.
+    const released = await servicesAt(root, { COTAL_NODE_IMAGE: "node:26-bookworm-slim", ...env });
+    return [released, await servicesAt(CHECKOUT.root, env)] as const;
   };
 
   test("with the COTAL_IMAGE of 0.4.0, trust builds the image of every service", async () => {
