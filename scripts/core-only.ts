@@ -11,15 +11,17 @@ import { copyCore } from "./core-only/copy.ts";
 
 using temporary = mkdtempDisposableSync(join(tmpdir(), "cotal-core-"));
 const [copy, home] = [join(temporary.path, "checkout"), join(temporary.path, "home")];
-copyCore(join(import.meta.dirname, ".."), copy);
+const root = join(import.meta.dirname, "..");
+copyCore(root, copy);
 
 // A test run that has started this script must not pass on its own build, which has coding.
 const ownEnv = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:COTAL_|VITEST)/.test(name)));
 const inCopy = execa({ cwd: copy, env: ownEnv, extendEnv: false, preferLocal: true, stdio: "inherit" });
 await inCopy`tsc --noEmit -p tsconfig.source.json`;
 await inCopy`tsc -p console/web`;
-// Some tests list the files that Git knows, and others compare the generated pages with the source.
+// Some tests list the files that Git knows or read earlier releases, and others compare the generated pages with the source.
 await inCopy`git init --quiet`;
+await inCopy`git fetch --quiet --update-shallow ${root} HEAD`;
 await inCopy`${process.execPath} scripts/generate.ts`;
 await inCopy`${process.execPath} scripts/test.ts`;
 
