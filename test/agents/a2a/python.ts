@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { expect, vi } from "vitest";
 
+const PROGRAMS = join(import.meta.dirname, "python");
 const SERVER = "a2a-sdk[http-server]==1.4.1 uvicorn==0.58.0";
 export const REQUIREMENTS = {
   official: SERVER,
@@ -45,7 +46,8 @@ export async function startServer([program, ...args]: string[], url: string): Pr
 /** Returns a function that gives the command for a program. `variables` have the form NAME=VALUE. */
 export async function installFramework(directory: string, framework: Framework) {
   const environment = join(directory, `${framework}.venv`);
-  await execa("uv", ["venv", "--quiet", "--allow-existing", environment]);
+  // `.python-version` there selects 3.14, because LangGraph's version of grpcio has no build for 3.15.
+  await execa("uv", ["venv", "--quiet", "--allow-existing", environment], { cwd: PROGRAMS });
   await execa("uv", ["pip", "install", "--quiet", "--python", environment, ...REQUIREMENTS[framework].split(" ")]);
   return (file: string, args: string[], variables: string[] = []) => [
     "env",
@@ -54,7 +56,7 @@ export async function installFramework(directory: string, framework: Framework) 
     `PYTHONPYCACHEPREFIX=${join(environment, "cache")}`,
     ...variables,
     join(environment, "bin/python"),
-    join(import.meta.dirname, "python", file),
+    join(PROGRAMS, file),
     ...args,
   ];
 }
