@@ -47,10 +47,10 @@ test.each(["claude", "codex", "gemini", "opencode", "qwen"])(
     const agents = (await cotal("ps", "--json")).split("\n").map((line) => JSON.parse(line).agent);
     expect(agents).toEqual([program, program, program]);
 
-    const text = `What do you know? ${machine.model.script(sayKnownFacts)}`;
+    const question = `What do you know? ${machine.model.script(sayKnownFacts)}`;
     const script = machine.model.script(
-      { tool: "cotal_request", args: { role: "orders", text } },
-      { tool: "cotal_request", args: { role: "policy", text } },
+      { tool: "cotal_ask_orders", args: { question } },
+      { tool: "cotal_ask_policy", args: { question } },
       sayKnownFacts,
     );
     const answer = await cotal("ask", "lead", `Where is order 17? ${script}`, "--wait");

@@ -56,9 +56,13 @@ describe.each([true, false])("with streaming: %s", (streaming) => {
   test.each(["support", "perCall"])("the owner decides on each call of the agent %s", async (name) => {
     const member = await startMember(LANGGRAPH_PATHS[name], { streaming });
     const request = await member.send("both");
-    await decide(member, 17, false);
+    // LangGraph lists the interrupts of parallel calls in any order.
+    const waiting = () => member.agent.runner.status().permissions;
+    await expect.poll(waiting, POLL).toHaveLength(1);
+    const [first, second] = waiting()[0].detail.includes('"order":17') ? [17, 18] : [18, 17];
+    await decide(member, first, first === 18);
     expect(await request.status()).toMatchObject({ state: "working" });
-    await decide(member, 18, true);
+    await decide(member, second, second === 18);
     expect(await request.result()).toMatchObject({ state: "answered", text: "Order 18 is refunded" });
   });
 
@@ -70,7 +74,7 @@ describe.each([true, false])("with streaming: %s", (streaming) => {
     ]) {
       expect(await ask("both", { thread })).toMatchObject({
         state: "needs-input",
-        text: matching(/"order":17.*"order":18/s),
+        text: matching(/^(?=.*"order":17)(?=.*"order":18)/s),
       });
       expect(await ask(thread, { thread })).toMatchObject({ state: "answered", text });
     }

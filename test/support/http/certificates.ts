@@ -2,7 +2,15 @@
  * A throwaway certificate authority for TLS tests. It encodes minimal X.509 itself, because Node cannot create
  * certificates and `npm test` must not need external tools.
  */
-import { type KeyObject, X509Certificate, generateKeyPairSync, randomBytes, sign } from "node:crypto";
+import {
+  type KeyObject,
+  X509Certificate,
+  createPublicKey,
+  generateKeyPairSync,
+  hash,
+  randomBytes,
+  sign,
+} from "node:crypto";
 
 export type Certificate = {
   /** PEM, followed by the issuer's certificate. */
@@ -51,10 +59,17 @@ type Subject = {
 
 const DAY_MS = 86_400_000;
 
+const idOf = (key: KeyObject): Buffer => hash("sha1", key.export({ type: "spki", format: "der" }), "buffer");
+
 function certificate({ subject, issuer, of, by, isCa, names = NAMES }: Subject): string {
   const extensions = isCa
     ? [extension(OID.basicConstraints, seq(TRUE)), extension(OID.keyUsage, bits(Buffer.of(0x06), 1))]
     : [extension(OID.basicConstraints, seq()), extension(OID.subjectAltName, names)];
+  // Python refuses certificates without these, and they must not be marked as critical.
+  const keyIds = [
+    seq(OID.subjectKeyIdentifier, tlv(0x04, tlv(0x04, idOf(of)))),
+    seq(OID.authorityKeyIdentifier, tlv(0x04, seq(tlv(0x80, idOf(createPublicKey(by)))))),
+  ];
   const content = seq(
     tlv(0xa0, integer(Buffer.of(2))),
     integer(Buffer.concat([Buffer.of(1), randomBytes(15)])),
@@ -63,7 +78,7 @@ function certificate({ subject, issuer, of, by, isCa, names = NAMES }: Subject):
     seq(time(Date.now() - DAY_MS), time(Date.now() + DAY_MS)),
     nameOf(subject),
     of.export({ type: "spki", format: "der" }),
-    tlv(0xa3, seq(...extensions)),
+    tlv(0xa3, seq(...extensions, ...keyIds)),
   );
   const der = seq(content, ECDSA_SHA256, bits(sign("sha256", content, by), 0));
   const lines = der.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
@@ -108,6 +123,8 @@ const oid = (...bytes: readonly number[]): Buffer => tlv(0x06, Buffer.of(...byte
 
 const OID = {
   commonName: oid(0x55, 0x04, 0x03),
+  subjectKeyIdentifier: oid(0x55, 0x1d, 0x0e),
+  authorityKeyIdentifier: oid(0x55, 0x1d, 0x23),
   keyUsage: oid(0x55, 0x1d, 0x0f),
   subjectAltName: oid(0x55, 0x1d, 0x11),
   basicConstraints: oid(0x55, 0x1d, 0x13),
