@@ -85,7 +85,7 @@ describe("with a local manager", () => {
   test.each([
     ["code-reviewer: {agent: claude}", "npm install -g @agentclientprotocol/claude-agent-acp@0.101.0"],
     ["code-reviewer: {agent: codex}", "codex-acp has no API key and no stored login"],
-    [`${CHANGED}, b: {agent: scripted, env: SHELL_ONLY}`, "b: SHELL_ONLY is not set in the manager's environment"],
+    [`${CHANGED}, b: {agent: scripted, env: SHELL_ONLY}`, "b would not get this shell's SHELL_ONLY"],
     [`${CHANGED}, b: {agent: scripted, cwd: nowhere}`, "nowhere is not a directory"],
     ["b: {agent: acp, command: ./missing.sh}", "the program ./missing.sh was not found"],
     [`${CHANGED}, b: &b {agent: scripted}, c: *b, d: *b`, "4 agents to start, but there is capacity for 3"],

@@ -71,6 +71,7 @@ describe("cotal up", () => {
           "request-show",
           "request-status",
           "request-totals",
+          "requester",
           "requests-waiting",
           "role-limits",
           "role-limits-set",

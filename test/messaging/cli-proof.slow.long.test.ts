@@ -91,7 +91,7 @@ test("W8.14 W8.15 a dry run only previews, and after the change tail reports pos
   const [before] = await space.json("limits", "show");
   const dry = await space.run("limits", "set", "delivery", "--count", "2", "--dry-run");
   expect(dry.out).toMatch(
-    /^Changing delivery from \(age none, count 1000\) to \(age none, count 2\) would permanently delete \d+ messages? in \d+ subject/,
+    /^Changing delivery from \(age none, count none\) to \(age none, count 2\) would permanently delete \d+ messages? in \d+ subject/,
   );
   expect(dry.out).toContain("nothing was changed");
   expect(await space.json("limits", "show")).toEqual([before]);

@@ -1,6 +1,5 @@
 import { utimesSync } from "node:fs";
 import { expect, test } from "vitest";
-import { SLEEP_AFTER_MS } from "../../shared/local/space-use.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { textsOf, withDaemons } from "../support/programs/cli.ts";
 import {
@@ -27,7 +26,8 @@ test.runIf(hasRelease).each([FIFTH_RELEASE, NEWEST_RELEASE])(
     await app.up(withDaemons());
     await app.json("space", "add", "lab");
     await app.json("send", "general", "before", "--as", "alice", "--space", "lab");
-    const longAgo = new Date(Date.now() - 2 * SLEEP_AFTER_MS);
+    // 0.5.0 waits three days.
+    const longAgo = new Date(Date.now() - 7 * 86_400_000);
     // The launcher may record the use above later, so its time is set back at each poll.
     const leaveUnused = () => {
       utimesSync(launcherPaths(app.state).used("lab"), longAgo, longAgo);

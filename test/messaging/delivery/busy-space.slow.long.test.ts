@@ -121,8 +121,12 @@ test("W8.10 in a busy space, only members that have not handled a post get a cop
 });
 
 test("a session sends its pending report with the presence heartbeat", async () => {
-  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
-  onTestFinished(() => void vi.useRealTimers());
+  // The report's own timer never fires, so only a heartbeat can send it.
+  const [reportMs, realTimeout] = [300, setTimeout];
+  const timers = vi
+    .spyOn(globalThis, "setTimeout")
+    .mockImplementation((run, ms, ...args) => realTimeout(ms === reportMs ? () => undefined : run, ms, ...args));
+  onTestFinished(() => timers.mockRestore());
   const member = await sessions.minted({ actor: "reporting", ...ALL }, { limits: { heartbeatMs: 100 } });
   await member.join("reported");
   // A post whose copy has already arrived is not reported.
@@ -135,10 +139,8 @@ test("a session sends its pending report with the presence heartbeat", async () 
   const taken = take(member, 1);
   const sent = speaker.send("reported", "hello");
   const [item] = await taken;
-  // No real timer can fire between these lines.
-  expect(reports()).toEqual([]);
-  vi.advanceTimersByTime(100);
-  expect(reports()).toEqual([[expect.stringContaining(item.id)]]);
+  await expect.poll(reports).toEqual([[expect.stringContaining(item.id)]]);
+  expect(timers).toHaveBeenCalledWith(expect.any(Function), reportMs);
   process.kill(space.delivery.pid(), "SIGCONT");
   await sent;
 });
