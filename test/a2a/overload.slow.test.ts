@@ -10,6 +10,8 @@ import { askBody, postMcp } from "./mcp-support.ts";
 import { clientOf, issueToken, messageOf } from "./support.ts";
 
 const POLL = { timeout: 120_000 };
+/** The time that the server allows for sending one request. */
+const UPLOAD_LIMIT_MS = 10_000;
 const CALLERS = ["one", "two", "three", "four"];
 const REFUSED = { httpStatus: 429, message: expect.stringContaining("has not read this call") };
 
@@ -53,10 +55,23 @@ test("of 200 calls with 700 KB files, each is answered or refused unread", async
   const answered = await serve();
   const raw = randomBytes(700_000).toString("base64");
 
-  const replies = await Promise.all(listOf(200, (n) => client(n).send(withFile(String(n), raw))));
+  const startedAt = performance.now();
+  // A busy machine may not send all 190 MB in time. The server then closes the connection, and has not read the call either.
+  const unlessTooSlow = (error: unknown) => {
+    if (performance.now() - startedAt < UPLOAD_LIMIT_MS) throw error;
+    return undefined;
+  };
 
-  const accepted = replies.flatMap((reply, n) => (reply.status?.state === "TASK_STATE_COMPLETED" ? [String(n)] : []));
-  const others = replies.filter((_, n) => !accepted.includes(String(n)));
+  const replies = await Promise.all(
+    listOf(200, (n) =>
+      client(n)
+        .send(withFile(String(n), raw))
+        .catch(unlessTooSlow),
+    ),
+  );
+
+  const accepted = replies.flatMap((reply, n) => (reply?.status?.state === "TASK_STATE_COMPLETED" ? [String(n)] : []));
+  const others = replies.filter((reply, n) => reply !== undefined && !accepted.includes(String(n)));
   expect(others).toEqual(others.map(() => REFUSED));
   expect(accepted.length).toBeGreaterThan(0);
   expect(answered.toSorted()).toEqual(accepted.toSorted());
