@@ -1,6 +1,7 @@
 /** Bursts of large calls, and many open ones, at a server with its default limits. */
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { REQUEST_TIMEOUT_MS } from "../../shared/daemon/http/server.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { KIB, listOf } from "../support/sized-inputs.ts";
@@ -10,8 +11,6 @@ import { askBody, postMcp } from "./mcp-support.ts";
 import { clientOf, issueToken, messageOf } from "./support.ts";
 
 const POLL = { timeout: 120_000 };
-/** The time that the server allows for sending one request. */
-const UPLOAD_LIMIT_MS = 10_000;
 const CALLERS = ["one", "two", "three", "four"];
 const REFUSED = { httpStatus: 429, message: expect.stringContaining("has not read this call") };
 
@@ -57,8 +56,9 @@ test("of 200 calls with 700 KB files, each is answered or refused unread", async
 
   const startedAt = performance.now();
   // A busy machine may not send all 190 MB in time. The server then closes the connection, and has not read the call either.
-  const unlessTooSlow = (error: unknown) => {
-    if (performance.now() - startedAt < UPLOAD_LIMIT_MS) throw error;
+  const unlessTooSlow = (error) => {
+    const wasClosed = ["EPIPE", "ECONNRESET"].includes(error.cause?.code);
+    if (!wasClosed || performance.now() - startedAt < REQUEST_TIMEOUT_MS) throw error;
     return undefined;
   };
 

@@ -25,7 +25,7 @@ export type CallResult = { readonly data: unknown; readonly instanceId: string; 
 export type CallOptions = TraceContext &
   MadeForOption & {
     readonly deadlineMs?: number;
-    /** Ends the wait of a caller that waits for a restarting instance (`restart-wait.ts`). */
+    /** If the call is waiting for a daemon to restart, this ends the wait. */
     readonly signal?: AbortSignal | undefined;
   };
 
