@@ -1,6 +1,6 @@
 /** Bursts of large calls, and many open ones, at a server with its default limits. */
 import { randomBytes } from "node:crypto";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { REQUEST_TIMEOUT_MS } from "../../shared/daemon/http/server.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { withDaemons } from "../support/programs/cli.ts";
@@ -22,6 +22,17 @@ beforeAll(async () => {
   for (const caller of CALLERS) tokens.push(await issueToken(space, caller, "--a2a-only"));
 });
 afterAll(() => space.stop());
+
+// A burst leaves many idle connections. While this process is busy, the server can close one just as `fetch` reuses it.
+beforeEach(() => {
+  const realFetch = fetch;
+  const closing = vi.spyOn(globalThis, "fetch").mockImplementation((input, init) => {
+    const headers = new Headers(init?.headers);
+    headers.set("connection", "close");
+    return realFetch(input, { ...init, headers });
+  });
+  return () => closing.mockRestore();
+});
 
 /** Publishes a role of the same name. `serve` starts its holder, and returns the labels that it has answered. */
 async function publish(name: string) {
