@@ -208,3 +208,23 @@ describe("retryable failures", () => {
     await late?.stop();
   });
 });
+
+test.each([
+  { lookupMs: 999, sent: 1, outcome: "unknown" },
+  { lookupMs: 1001, sent: 0, outcome: "not-executed" },
+])(
+  "after a lookup of $lookupMs ms, a write with a deadline of 1000 ms is $outcome",
+  async ({ lookupMs, sent, outcome }) => {
+    let now = 0;
+    const { client } = callerOn(requester.nc, requester.inboxPrefix, { clock: { now: () => now } });
+    const puts = () => foreign.received.filter(({ request }) => request.op.command === "put").length;
+    const before = puts();
+
+    const failed = failure(client.call(ENDPOINT, "put", { at: "x" }, { deadlineMs: 1000 }));
+    now = lookupMs;
+
+    expect(await failed).toMatchObject({ code: "deadline-exceeded", outcome });
+    await Promise.all([requester.nc.flush(), server.nc.flush()]);
+    await expect.poll(puts).toBe(before + sent);
+  },
+);

@@ -33,7 +33,13 @@ import { checkArgs, replyViolation } from "./payloads.ts";
 import type { RequestTransport } from "./transport.ts";
 import { type TransportRequest, checkDeadline } from "./request.ts";
 import { readEndpoints, readInstances, assertSameProtocol } from "./registry.ts";
-import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
+import {
+  type DescribedEndpoint,
+  type ResolverOptions,
+  type VerifiedCommand,
+  createResolver,
+  notSentInTime,
+} from "./resolve.ts";
 import { mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
 import type { ListedEndpoint } from "../contract/registry.ts";
@@ -186,6 +192,8 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         const prepared = await prepare(endpoint, contract, routeTo(callOptions), args, callOptions);
         const mayBeWithdrawn = contract.command.effect === "write" && !isCoreEndpoint(endpoint);
         const request = mayBeWithdrawn ? { ...prepared, describedRevision: contract.registrationRevision } : prepared;
+        // A request that is sent without time for a reply would end with an unknown outcome.
+        if (clock.now() > deadline) throw notSentInTime(`the contract lookup for ${endpoint} ${command}`, deadlineMs);
         const left = Math.max(1, Math.floor(deadline - clock.now()));
         const hasAttemptTimeout = retry && attemptMs !== undefined && contract.command.effect === "read";
         const waitMs = hasAttemptTimeout ? Math.min(left, attemptMs) : left;

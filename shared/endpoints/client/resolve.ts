@@ -224,8 +224,10 @@ async function failAsNotSent<T>(pending: Promise<T>): Promise<T> {
 
 /** Times out this caller only. The lookup continues, because others may be waiting with later deadlines. */
 function within<T>(pending: Promise<T>, label: string, deadlineMs: number): Promise<T> {
-  return withTimeout(pending, deadlineMs, () => {
-    const { code, message } = callTimeoutError(label, deadlineMs);
-    return notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor");
-  });
+  return withTimeout(pending, deadlineMs, () => notSentInTime(label, deadlineMs));
+}
+
+export function notSentInTime(label: string, deadlineMs: number): CotalError {
+  const { code, message } = callTimeoutError(label, deadlineMs);
+  return notExecuted(code, message, "the command was not sent; try again, or check the service with cotal doctor");
 }
