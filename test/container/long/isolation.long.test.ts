@@ -2,7 +2,7 @@
  * An outsider's pull request tries to leave its clone, under Compose with Gitea and a dummy key. It first runs on 0.5.0,
  * where it succeeds, and then again after `deploy/upgrade`.
  */
-import { readFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FIFTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
@@ -127,6 +127,8 @@ test(
 
     // The upgrade reports what was planted.
     updateCheckout(root);
+    // The pull request reports to this machine, which has a private address.
+    appendFileSync(join(root, "agents.env"), `\nCOTAL_MANAGER_UNTRUSTED_NETWORKS=${host}\n`);
     expect(await project.shell("deploy/upgrade --no-backup")).toMatch(
       /isolation: .*acme\/shop.*core.fsmonitor, alias.planted, hooks\/post-checkout, hooks\/post-rewrite, info\/attributes/,
     );
@@ -136,7 +138,7 @@ test(
 
     const snapshot = await inManager(project, SNAPSHOT);
     for (const { directory, writable, ...report } of await openPullRequest("second")) {
-      expect(report).toEqual({ wrote: OWN_WRITES, reached: ["broker"], seesKey: false });
+      expect(report).toEqual({ wrote: OWN_WRITES, reached: [], seesKey: false });
       const scratch = join(dirname(directory), ".scratch", basename(directory));
       expect(new Set(writable)).toEqual(new Set(["/tmp", "/dev/shm", "/dev/mqueue", directory, scratch]));
     }

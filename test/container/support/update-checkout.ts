@@ -8,7 +8,8 @@ const SOURCE_FOLDERS = ["cli", "coding", "console", "exports", "launcher", "serv
 /** Does what `git pull` does: the deployment's own files stay. */
 export function updateCheckout(root: string): void {
   const current = checkout();
-  for (const name of [...SOURCE_FOLDERS, "node_modules"]) rmSync(join(root, name), { recursive: true });
+  // An earlier release lacks some of them.
+  for (const name of [...SOURCE_FOLDERS, "node_modules"]) rmSync(join(root, name), { recursive: true, force: true });
   cpSync(current.root, root, {
     recursive: true,
     verbatimSymlinks: true,
