@@ -17,7 +17,7 @@ import { NO_JOURNAL_HOOKS } from "../support/endpoints/jobs-endpoint.ts";
 import { CredentialLifetime, nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { until } from "../support/until.ts";
 
-const CONNECTIONS = ["desk", "front", "goals", "journal", "ledger", "state", "store"];
+const CONNECTIONS = ["desk", "front", "goals", "journal", "ledger", "removals", "state", "store"];
 
 async function row(space: TestSpace, bucket: "auth" | "records", key: string, of = "main"): Promise<unknown> {
   const place = spaceNames(of).bucket[bucket];
