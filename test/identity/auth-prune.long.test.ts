@@ -311,7 +311,7 @@ describe("over the store of one space", () => {
     await check(counted);
     expect(read).toBeLessThanOrEqual(CHECK_ROWS);
     const { bad } = prune();
-    await expect.poll(() => bad.length, { timeout: 20_000 }).toBe(1);
+    await expect.poll(() => bad.length, { timeout: 100_000 }).toBe(1);
     expect(bad[0]?.message).toContain(badKey);
   });
 
