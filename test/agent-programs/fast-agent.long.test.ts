@@ -1,4 +1,4 @@
-/** The real fast-agent over ACP, with a default persona. Needs Linux, and uv with Python 3.13. */
+/** The real fast-agent over ACP, with a default persona. Needs Linux, and uv with Python 3.14. */
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
@@ -19,7 +19,8 @@ test("fast-agent keeps two callers apart, and has its tools in a reopened conver
     machine.remove();
   });
   const environment = join(machine.home, "venv");
-  await execa("uv", ["venv", "--quiet", "--python", ">=3.13.5,<3.14", environment]);
+  // Its version of PyYAML has no build for 3.15.
+  await execa("uv", ["venv", "--quiet", "--python", "3.14", environment]);
   await execa("uv", ["pip", "install", "--quiet", "--python", environment, REQUIREMENT]);
 
   const command = [...machine.enter, join(environment, "bin/fast-agent-acp"), "--model", "generic.scripted"];
