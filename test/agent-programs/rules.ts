@@ -70,37 +70,41 @@ export function describeRules(preset: PresetName, agents: () => RealAgents): voi
       }
     });
 
-    test("a call that waits for approval holds up no other caller, and each learns of their own decision", async () => {
-      const tools = await startItTools();
-      onTestFinished(tools.stop);
-      const agent = await agents().start("accounts", { role: "accounts", mcpServers: { it: { url: tools.url } } });
-      onTestFailed(() => console.error(agent.log().slice(-4000)));
-      onTestFinished(() => agent.runner.stop());
-      const { model } = agents().machine;
-      const ask = async (actor: string, script: string) =>
-        (await agents().sessions.minted({ owner: OWNER, actor })).request({ role: "accounts" }, script, {
-          thread: "t",
-        });
-      const waiting = () => agent.runner.status().permissions;
-      const reset = model.script({ server: "it", tool: "reset_password", args: { user: "me" } });
+    // OpenCode takes one turn at a time, so its other callers do wait.
+    test.skipIf(preset === "opencode")(
+      "a call that waits for approval holds up no other caller, and each learns of their own decision",
+      async () => {
+        const tools = await startItTools();
+        onTestFinished(tools.stop);
+        const agent = await agents().start("accounts", { role: "accounts", mcpServers: { it: { url: tools.url } } });
+        onTestFailed(() => console.error(agent.log().slice(-4000)));
+        onTestFinished(() => agent.runner.stop());
+        const { model } = agents().machine;
+        const ask = async (actor: string, script: string) =>
+          (await agents().sessions.minted({ owner: OWNER, actor })).request({ role: "accounts" }, script, {
+            thread: "t",
+          });
+        const waiting = () => agent.runner.status().permissions;
+        const reset = model.script({ server: "it", tool: "reset_password", args: { user: "me" } });
 
-      const ann = await ask("ann", reset);
-      await expect.poll(waiting, PATIENCE).toHaveLength(1);
-      const bob = await ask("bob", reset);
-      await expect.poll(waiting, PATIENCE).toHaveLength(2);
-      expect((await (await ask("cy", model.script({ say: "Hello" }))).result()).text).toBe("Hello");
-      expect(waiting()).toMatchObject([
-        { forRequest: ann.id, requester: { id: `${OWNER}.ann` } },
-        { forRequest: bob.id, requester: { id: `${OWNER}.bob` } },
-      ]);
+        const ann = await ask("ann", reset);
+        await expect.poll(waiting, PATIENCE).toHaveLength(1);
+        const bob = await ask("bob", reset);
+        await expect.poll(waiting, PATIENCE).toHaveLength(2);
+        expect((await (await ask("cy", model.script({ say: "Hello" }))).result()).text).toBe("Hello");
+        expect(waiting()).toMatchObject([
+          { forRequest: ann.id, requester: { id: `${OWNER}.ann` } },
+          { forRequest: bob.id, requester: { id: `${OWNER}.bob` } },
+        ]);
 
-      const [first, second] = waiting();
-      await agent.runner.call("decide", { id: second.id, allow: true });
-      expect((await bob.result()).text).toContain("reset for me");
-      await agent.runner.call("decide", { id: first.id, allow: false });
-      // Codex and Gemini CLI tell their model that the user has cancelled the call.
-      expect((await ann.result()).text).toMatch(/denied|rejected|refused|cancell?ed/i);
-      expect(tools.calls).toMatchObject([{ meta: { "ai.cotal.requester": { id: `${OWNER}.bob`, thread: "t" } } }]);
-    });
+        const [first, second] = waiting();
+        await agent.runner.call("decide", { id: second.id, allow: true });
+        expect((await bob.result()).text).toContain("reset for me");
+        await agent.runner.call("decide", { id: first.id, allow: false });
+        // Codex and Gemini CLI tell their model that the user has cancelled the call.
+        expect((await ann.result()).text).toMatch(/denied|rejected|refused|cancell?ed/i);
+        expect(tools.calls).toMatchObject([{ meta: { "ai.cotal.requester": { id: `${OWNER}.bob`, thread: "t" } } }]);
+      },
+    );
   });
 }
