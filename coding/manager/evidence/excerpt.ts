@@ -17,7 +17,8 @@ const FAILURE_REPORT =
 /** Maven's advice after any failure, such as `[ERROR] Re-run Maven using the -X switch …`, and the frame around it. */
 const MAVEN_BOILERPLATE =
   /^\[(?:ERROR|INFO)\] ?(?:-*|-> \[Help \d+\]|\[Help \d+\] http.*|(?:Total time|Finished at): .*|(?:To see the full stack trace|Re-run Maven using|For more information about the errors|After correcting the problems| {2}mvn <\w+> -rf|Please refer to |See .* for the individual test results|See dump files).*)(?:\n|$)/gm;
-const MAVEN_FAILURE = "[INFO] BUILD FAILURE";
+/** Maven 3.10 logs it as an error, and earlier versions as information. */
+const MAVEN_FAILURE = /\[(?:ERROR|INFO)\] BUILD FAILURE/;
 const ERROR_STARTS = [
   // `TypeError: a is not a function`, `java.io.IOException: closed`, or one of those in a TAP comment
   /^\s*(?:# )?(?:Uncaught |Exception in thread ".*" )?[\w.$]*(?:Error|Exception)(?: \[\w+\])?(?::|$)/,
@@ -55,7 +56,7 @@ export function excerptOfFailure(streams: readonly string[], maxCharacters: numb
 
 /** The terminal shows only the last lines, which Maven would fill with the same advice every time. */
 const withoutBoilerplate = (text: string): string =>
-  text.includes(MAVEN_FAILURE) ? text.replaceAll(MAVEN_BOILERPLATE, "") : text;
+  MAVEN_FAILURE.test(text) ? text.replaceAll(MAVEN_BOILERPLATE, "") : text;
 
 /** Tests that pass can log errors too, so one in the report of a failure comes first. */
 function findFirstError(lines: readonly string[]): number | undefined {

@@ -36,3 +36,9 @@ test("the excerpt of a file that node --test cannot load starts with the cause",
   const output = `${NOISE}${cause}\n# Node.js v22.12.0\n# Subtest: a.test.js\n${report}\n${NOISE}`;
   expect(excerptOfFailure([output, ""], 1500).split("\n")[0]).toBe(cause);
 });
+
+test.each(["INFO", "ERROR"])("Maven's advice is left out after [%s] BUILD FAILURE", (level) => {
+  const failure = `[ERROR]   SumTest.adds:1 expected:<3> but was:<-1>\n[${level}] BUILD FAILURE`;
+  const advice = "[ERROR] Re-run Maven using the -X switch to enable full debug logging.";
+  expect(excerptOfFailure([`${failure}\n${advice}\n`], 4000)).toBe(failure);
+});
