@@ -19,6 +19,7 @@ const FAILED_DOWNLOADS: Readonly<Record<string, RegExp>> = {
   uv: /\bFailed to (?:fetch:|download) `/,
   go: /^(?:go: |\S+\.go:\d+:\d+: )\S+@v\S+ (?:reading|Get) /m,
   cargo: /^(?:error: | +)failed to (?:download from|get successful HTTP response from) `/m,
+  "cargo's index": /^ +download of \S+ failed$/m,
   bundler: /^Could not (?:fetch specs from|reach host)|\bGem::RemoteFetcher::FetchError\b/m,
   composer: /\bfile could not be downloaded|\bcurl error \d+ while downloading/,
   maven: /\bCould not transfer (?:artifact|metadata) /,
@@ -26,7 +27,7 @@ const FAILED_DOWNLOADS: Readonly<Record<string, RegExp>> = {
 
 /** An unknown host name is not among them, because it is usually a mistake in a manifest. */
 const TEMPORARY_CAUSES = [
-  /(?:\bE|FETCH_|got | - |status code: |Response Code: )(?:50[0234]|429)\b/,
+  /(?:\bE|FETCH_|got | - |status code: |HTTP Status: |Response Code: )(?:50[0234]|429)\b/,
   /Service Unavailable|Bad Gateway|Gateway Time-?out|Internal Server Error|Too Many Requests/i,
   /\bE(?:CONNREFUSED|CONNRESET|TIMEDOUT|AI_AGAIN|NETUNREACH|HOSTUNREACH)\b/,
   /connection ?(?:refused|reset|closed)|(?:could not|couldn't|failed to) connect|unreachable/i,
