@@ -58,8 +58,8 @@ if ((${#packages[@]} > 0)); then
 fi
 
 if runs "$LANGUAGE_TESTS" || runs "$A2A_FRAMEWORK_TESTS"; then
-  requirements=(uv==0.8.22)
-  if runs '/python-managers\.'; then requirements+=(poetry==2.1.4 pipenv==2025.0.4); fi
+  requirements=(uv==0.14.1)
+  if runs '/python-managers\.'; then requirements+=(poetry==2.5.4 pipenv==2027.3.4); fi
   for requirement in "${requirements[@]}"; do
     program=${requirement%==*}
     has "$program" && continue

@@ -16,7 +16,7 @@ const FAILED_DOWNLOADS: Readonly<Record<string, RegExp>> = {
   "yarn 2 and later": /\bYN00(?:01|35): /,
   bun: /^error: (?:GET http|\w+ downloading )/m,
   pip: /^WARNING: Retrying \(Retry\(total=0,|\bMax retries exceeded with url: \/(?:simple|packages)\//m,
-  uv: /\bFailed to (?:fetch:|download) `/,
+  uv: /\bFailed to (?:fetch:|download) (?:`|https?:)/,
   go: /^(?:go: |\S+\.go:\d+:\d+: )\S+@v\S+ (?:reading|Get) /m,
   cargo: /^(?:error: | +)failed to (?:download from|get successful HTTP response from) `/m,
   "cargo's index": /^ +download of \S+ failed$/m,
