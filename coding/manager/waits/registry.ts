@@ -10,7 +10,7 @@ import { keepStart } from "../../../shared/core/contract/shorten.ts";
 /** How each package manager starts to report a download that failed. The cause follows. */
 const FAILED_DOWNLOADS: Readonly<Record<string, RegExp>> = {
   npm: /^npm (?:error|ERR!) code E/m,
-  pnpm: /\bERR_PNPM_(?:META_)?FETCH_/,
+  pnpm: /\bERR_PNPM_(?:(?:META_)?FETCH_|\w+_NETWORK_ERROR)/,
   yarn: /^error (?:Error: |An unexpected error occurred: ")(?:connect |getaddrinfo |https?:)/m,
   "yarn, if it crashes": /^ResponseError: Request failed "/m,
   "yarn 2 and later": /\bYN00(?:01|35): /,

@@ -16,6 +16,7 @@ const POM = `<project><modelVersion>4.0.0</modelVersion><artifactId>shop</artifa
 const TOOLS = {
   npm: ["npm install --registry URL --fetch-retries 0", NODE],
   pnpm: ["npx --yes pnpm@10 install --registry URL --fetch-retries 0", NODE],
+  "pnpm 12": ["npx --yes pnpm@12 install --registry URL", { ...NODE, "pnpm-workspace.yaml": "fetchRetries: 0\n" }],
   yarn: ["npx --yes yarn@1 install", { ...NODE, ".yarnrc": 'registry "URL"\n' }],
   bun: ["npx --yes bun@1 install --registry URL", NODE],
   pip: ["/usr/bin/python3 -m pip download --isolated --retries 1 --index-url URL greeting", {}],
