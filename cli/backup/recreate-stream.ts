@@ -72,7 +72,7 @@ const EMPTY = new Uint8Array();
 
 /** Creates an empty stream that starts at `firstSeq`, and returns that sequence. */
 async function createAt({ nc, spec, maxPerSubject }: RecreateOptions, firstSeq: number): Promise<number> {
-  await createStream(nc, spec, { max_msgs_per_subject: maxPerSubject, first_seq: firstSeq });
+  await createStream(nc, spec, { max_msgs_per_subject: maxPerSubject, first_seq: firstSeq }, ACK_TIMEOUT_MS);
   return firstSeq;
 }
 

@@ -78,10 +78,11 @@ export async function createStream(
   nc: NatsConnection,
   spec: StreamSpec,
   overrides: Partial<StreamConfig> = {},
+  timeoutMs?: number,
 ): Promise<StreamConfig> {
   // In pedantic mode the broker rejects settings that it would otherwise silently adjust.
   const config = { ...creationConfig(spec), ...overrides, name: spec.name, pedantic: true };
-  return (await administer(nc, `create stream ${spec.name}`, ({ streams }) => streams.add(config))).config;
+  return (await administer(nc, `create stream ${spec.name}`, ({ streams }) => streams.add(config), timeoutMs)).config;
 }
 
 async function createOrInspect(nc: NatsConnection, spec: StreamSpec): Promise<StreamConfig> {
