@@ -1,10 +1,10 @@
 /** Bursts of large calls, and many open ones, at a server with its default limits. */
 import { randomBytes } from "node:crypto";
+import { setImmediate } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { REQUEST_TIMEOUT_MS } from "../../shared/daemon/http/server.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { withDaemons } from "../support/programs/cli.ts";
-import { KIB, listOf } from "../support/sized-inputs.ts";
+import { KIB } from "../support/sized-inputs.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { expectWithinLimit } from "../support/spaces/memory.ts";
 import { askBody, postMcp } from "./mcp-support.ts";
@@ -56,6 +56,19 @@ async function publish(name: string) {
 
 const withFile = (label: string, raw: string) => messageOf("", { parts: [{ text: label }, { filename: "f", raw }] });
 
+/**
+ * Starts 200 calls, one in each turn of the event loop. Encoding all their bodies at once blocks a busy machine for
+ * longer than the server waits for a new connection's headers.
+ */
+async function burst(call: (n: number) => Promise<object>) {
+  const calls = [];
+  for (let n = 0; n < 200; n += 1) {
+    calls.push(call(n));
+    await setImmediate();
+  }
+  return Promise.all(calls);
+}
+
 function expectDaemonsWithinLimits(): void {
   for (const name of ["a2a", "delivery"] as const) expectWithinLimit(name, space.pid(name));
 }
@@ -65,24 +78,10 @@ test("of 200 calls with 700 KB files, each is answered or refused unread", async
   const answered = await serve();
   const raw = randomBytes(700_000).toString("base64");
 
-  const startedAt = performance.now();
-  // A busy machine may not send all 190 MB in time. The server then closes the connection, and has not read the call either.
-  const unlessTooSlow = (error) => {
-    const wasClosed = ["EPIPE", "ECONNRESET"].includes(error.cause?.code);
-    if (!wasClosed || performance.now() - startedAt < REQUEST_TIMEOUT_MS) throw error;
-    return undefined;
-  };
+  const replies = await burst((n) => client(n).send(withFile(String(n), raw)));
 
-  const replies = await Promise.all(
-    listOf(200, (n) =>
-      client(n)
-        .send(withFile(String(n), raw))
-        .catch(unlessTooSlow),
-    ),
-  );
-
-  const accepted = replies.flatMap((reply, n) => (reply?.status?.state === "TASK_STATE_COMPLETED" ? [String(n)] : []));
-  const others = replies.filter((reply, n) => reply !== undefined && !accepted.includes(String(n)));
+  const accepted = replies.flatMap((reply, n) => (reply.status?.state === "TASK_STATE_COMPLETED" ? [String(n)] : []));
+  const others = replies.filter((_, n) => !accepted.includes(String(n)));
   expect(others).toEqual(others.map(() => REFUSED));
   expect(accepted.length).toBeGreaterThan(0);
   expect(answered.toSorted()).toEqual(accepted.toSorted());
@@ -100,7 +99,7 @@ test("of 200 MCP calls of 200 KiB, each gets an id or is refused unread", async 
     return JSON.parse(result.content[0].text);
   };
 
-  const replies = await Promise.all(listOf(200, call));
+  const replies = await burst(call);
 
   const accepted = replies.flatMap(({ id }, n) => (id === undefined ? [] : [String(n)]));
   const others = replies.filter(({ id }) => id === undefined);

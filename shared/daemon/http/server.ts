@@ -12,7 +12,7 @@ import { type Server as SecureServer, createServer as createSecureServer } from 
 import type { Socket } from "node:net";
 import { type TlsEvent, type TlsFiles, type TlsSource, loadCertificate } from "./tls.ts";
 
-export const REQUEST_TIMEOUT_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 const IDLE_MS = 5_000;
 const CHECK_INTERVAL_MS = 1_000;
 export const MAX_CONNECTIONS = 512;
