@@ -83,6 +83,7 @@ test("of 200 calls with 700 KB files, each is answered or refused unread", async
   const accepted = replies.flatMap((reply, n) => (reply.status?.state === "TASK_STATE_COMPLETED" ? [String(n)] : []));
   const others = replies.filter((_, n) => !accepted.includes(String(n)));
   expect(others).toEqual(others.map(() => REFUSED));
+  expect(others.length).toBeGreaterThan(0);
   expect(accepted.length).toBeGreaterThan(0);
   expect(answered.toSorted()).toEqual(accepted.toSorted());
   expect(await stored()).toBe(accepted.length);
@@ -104,6 +105,7 @@ test("of 200 MCP calls of 200 KiB, each gets an id or is refused unread", async 
   const accepted = replies.flatMap(({ id }, n) => (id === undefined ? [] : [String(n)]));
   const others = replies.filter(({ id }) => id === undefined);
   expect(others).toEqual(others.map(() => REFUSED));
+  expect(others.length).toBeGreaterThan(0);
   expect(accepted.length).toBeGreaterThan(0);
   await expect.poll(() => answered.toSorted(), POLL).toEqual(accepted.toSorted());
   expect(await stored()).toBe(accepted.length);

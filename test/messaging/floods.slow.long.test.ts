@@ -2,8 +2,8 @@
  * One valid agent floods every rail it may use. Others are still served, no direct message is lost, and memory stays
  * bounded.
  *
- * Its name puts the broker's store in memory. On a disk, the flood of posts delays history for longer than a client
- * waits, as docs/reference/security.md says.
+ * The suffix `.slow.long` makes the test runner keep the broker's store in memory. On a disk, the flood of posts delays
+ * history for longer than a client waits, as docs/reference/security.md says.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Flooder, flooder, subscribeToTheLimit } from "../support/messaging/floods.ts";
