@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { join } from "node:path";
 import { type NatsConnection, connect } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, assert, beforeAll, describe, expect, test } from "vitest";
 import { DaemonSpaceFile } from "../../../shared/identity/keys/space-file.ts";
 import { type LiveView, createLiveScanner } from "../../../services/delivery/feed/live.ts";
 import { type Gather, createGather } from "../../../shared/core/broker/cluster/gather.ts";
@@ -193,7 +193,8 @@ describe("while one does not answer", () => {
 
   test("W131.10 PF.04 a stopped server counts as missing while it is a JetStream peer", async () => {
     const [, , third] = cluster.brokers;
-    process.kill(third?.pid() ?? 0, "SIGTERM");
+    assert(third);
+    process.kill(third.pid(), "SIGTERM");
     const why = async () => (await oracle.liveness([nobody]))[0]?.why;
     await expect.poll(why, { timeout: 40_000 }).toMatch(/cluster's JetStream group has 3 servers, but 2 responded/);
     await third?.restart();

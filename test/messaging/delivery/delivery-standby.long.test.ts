@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, assert, beforeAll, describe, expect, test, vi } from "vitest";
 import { readLease } from "../../../shared/core/broker/leases/lease.ts";
 import { joining, startFanout } from "../../support/messaging/fanout.ts";
 import { inGroups } from "../../support/spaces/member-groups.ts";
@@ -106,7 +106,8 @@ describe("A.03 two processes of the delivery service", () => {
     const who = await sessions.minted({ actor: "second", subscribe: [">"], publish: [">"] });
     expect(await who.join("s", { replay: false })).toMatchObject({ state: "joined durable" });
     const active = await writer();
-    stopProcess(active?.pid() ?? 0);
+    assert(active);
+    stopProcess(active.pid());
     const wanted: string[] = [];
     try {
       for (let n = 0; n < 100; n += 1) wanted.push(`s${n}`);
@@ -116,7 +117,7 @@ describe("A.03 two processes of the delivery service", () => {
       expect(await copies(who)).toEqual(wanted);
       await expectTakenOver(who, "s", active);
     } finally {
-      process.kill(active?.pid() ?? 0, "SIGCONT");
+      process.kill(active.pid(), "SIGCONT");
     }
     wanted.push("after");
     await passed((await speaker.send("s", "after")).seq);
