@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, onTestFailed, test, vi } from "vitest";
 import { agentsOf } from "../support/agents.ts";
 import { stopAllProcesses } from "../../support/programs/cli.ts";
 import {
@@ -64,17 +64,25 @@ async function expectAlert(name: string): Promise<void> {
   await expect.poll(() => alerts(project), POLL).toContain(name);
 }
 
+async function printStorageFaults(): Promise<void> {
+  const logs = await project.compose("logs", "--timestamps", "delivery", ...BROKERS);
+  const lines = logs.split("\n").filter((line) => /CHAT_main|DLV_main|rollback|Starting nats-server/.test(line));
+  console.log(lines.join("\n"));
+}
+
 /** Runs `fault`, which must also remove its cause, under traffic and while a run and its agent wait. */
 async function expectRecoveryFrom(fault: (traffic: Traffic) => Promise<void>): Promise<void> {
   const [owner, member] = [await agents.as("cli"), await agents.as("member")];
+  onTestFailed(printStorageFaults);
   const runId = await startWaitingRun(owner);
   const before = await readBackIds(member);
   const traffic = await startTraffic([await agents.as("sender_a"), await agents.as("sender_b")], member, PAUSE_MS);
   await traffic.waitForAcks(50);
   await fault(traffic);
   await traffic.waitForAcks(50);
-  await expectHealthy();
+  // This comes before the alerts, so that a reported rollback can be told from a real loss.
   expect(compare(await traffic.settle(() => readBackIds(member, before)))).toMatchObject(NOTHING_LOST);
+  await expectHealthy();
   expect(await finishWaitingRun(owner, runId)).toContain("still here");
 }
 
