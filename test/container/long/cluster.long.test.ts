@@ -80,9 +80,12 @@ async function expectRecoveryFrom(fault: (traffic: Traffic) => Promise<void>): P
   await traffic.waitForAcks(50);
   await fault(traffic);
   await traffic.waitForAcks(50);
-  // This comes before the alerts, so that a reported rollback can be told from a real loss.
-  expect(compare(await traffic.settle(() => readBackIds(member, before)))).toMatchObject(NOTHING_LOST);
-  await expectHealthy();
+  try {
+    await expectHealthy();
+  } finally {
+    // Even after an alert, so that a false report of a rollback can be told from a real loss.
+    expect(compare(await traffic.settle(() => readBackIds(member, before)))).toMatchObject(NOTHING_LOST);
+  }
   expect(await finishWaitingRun(owner, runId)).toContain("still here");
 }
 
