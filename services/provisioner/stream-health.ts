@@ -5,7 +5,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamInfo, PeerInfo } from "@nats-io/jetstream";
 import { isReplicaSilent } from "../../shared/core/broker/cluster/replicas.ts";
-import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
+import { streamSetup } from "../../shared/core/broker/streams/ensure.ts";
 import { ApiCode, unlessMissing } from "../../shared/core/broker/errors.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
@@ -57,7 +57,7 @@ export function readStreamHealth(store: NatsConnection, space: string): Promise<
   return Promise.all(
     // Only the names are used, so the replica count does not matter.
     spaceStreams(space, { replicas: 1 }).map(({ name }) =>
-      unlessMissing(ApiCode.StreamNotFound, streamInfo(store, name))
+      unlessMissing(ApiCode.StreamNotFound, streamSetup(store, name))
         .then((info) => (info === undefined ? { ...UNAVAILABLE, isAbsent: true } : streamHealth(info)))
         .catch(() => UNAVAILABLE)
         .then((health) => ({ ...health, name })),

@@ -4,6 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { apiRequest, asObject, objectIn } from "../core/broker/api.ts";
+import { leaderAnswer } from "../core/broker/leader-answer.ts";
 import { type StoredEntry, isKvTombstone, leaderLast } from "../core/broker/storage/reads.ts";
 import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream } from "../core/contract/names.ts";
@@ -29,9 +30,8 @@ async function listSubjects(nc: NatsConnection, stream: string, filter: string):
   const subjects = new Set<string>();
   for (let offset = 0; ;) {
     const body = { subjects_filter: filter, offset };
-    const response = await retryWhileLeaderless(() =>
-      apiRequest(nc, jsApi.streamInfo(stream), `list the keys in ${stream}`, body, LIST_TIMEOUT_MS),
-    );
+    const ask = () => apiRequest(nc, jsApi.streamInfo(stream), `list the keys in ${stream}`, body, LIST_TIMEOUT_MS);
+    const response = await retryWhileLeaderless(() => leaderAnswer(nc, stream, ask));
     const page = Object.keys(asObject(objectIn(response, "state")["subjects"]) ?? {});
     for (const subject of page) subjects.add(subject);
     if (page.length === 0 || offset + page.length >= Number(response["total"] ?? 0)) return [...subjects];

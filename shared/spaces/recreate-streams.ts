@@ -1,6 +1,6 @@
 /** Replaces lost streams with empty ones, when an operator asks for it. */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ensureStreams, streamInfo } from "../core/broker/streams/ensure.ts";
+import { ensureStreams, streamSetup } from "../core/broker/streams/ensure.ts";
 import { spaceStreams } from "../core/broker/streams/resources.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { findMissingStreams, streamNames } from "./stream-record.ts";
@@ -15,7 +15,7 @@ export async function existingReplicas(
   missing: readonly string[],
 ): Promise<number | undefined> {
   const existing = streamNames(space).find((name) => !missing.includes(name));
-  return existing === undefined ? undefined : (await streamInfo(nc, existing)).config.num_replicas;
+  return existing === undefined ? undefined : (await streamSetup(nc, existing)).config.num_replicas;
 }
 
 /** A named stream that exists is left as it is. `defaultReplicas` applies only if no stream is left. */

@@ -4,7 +4,6 @@
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { compareVersions } from "../../../shared/core/broker/compare-versions.ts";
-import { leaderAnswer } from "../../../shared/core/broker/leader-answer.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamInfo } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -116,7 +115,7 @@ export class InboxMonitor {
     const { store, space } = this.#deps;
     const observe = async (part: InboxPart): Promise<void> => {
       const stream = spaceNames(space)[part];
-      const info = await leaderAnswer(store, stream, () => streamInfo(store, stream));
+      const info = await streamInfo(store, stream);
       const brokers = this.#brokerByKey(part);
       this.#streams[part].observe(info, new Set(brokers.values()), performance.now());
       // If the broker returns before it counts as lost, it may still have lost its disk.

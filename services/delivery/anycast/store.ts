@@ -15,7 +15,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { isLeaderless } from "../../../shared/core/broker/leader-answer.ts";
+import { isFromLeader } from "../../../shared/core/broker/leader-answer.ts";
 import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
 import { isKvTombstone } from "../../../shared/core/broker/storage/stored-headers.ts";
@@ -114,8 +114,9 @@ function unackedByRole(nc: NatsConnection, task: string): Promise<ReadonlyMap<st
   // Unlike `consumersOf`, this list leaves out a consumer that has no leader.
   return administer(nc, "list role consumers", async ({ consumers }) => {
     const counts = new Map<string, number>();
-    for await (const { name, num_ack_pending: count, cluster } of consumers.list(task)) {
-      if (name.startsWith(prefix) && !isLeaderless(nc, { cluster })) counts.set(name.slice(prefix.length), count);
+    for await (const info of consumers.list(task)) {
+      const { name, num_ack_pending: count } = info;
+      if (name.startsWith(prefix) && isFromLeader(nc, info)) counts.set(name.slice(prefix.length), count);
     }
     return counts;
   });

@@ -7,7 +7,7 @@ import { managerEnv } from "../../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../../launcher/stack/settings.ts";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
-import { streamInfo } from "../../../shared/core/broker/streams/ensure.ts";
+import { streamSetup } from "../../../shared/core/broker/streams/ensure.ts";
 import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
 import { isUnregistered } from "../../../shared/daemon/registration-check.ts";
 import type { DaemonName } from "../../../shared/identity/keys/daemons.ts";
@@ -76,7 +76,7 @@ export async function startDeployment(
 
   /** A broker that has just restarted leads nothing, so killing any broker could have no effect. */
   const withoutLeaderOf = async <T>(stream: string, measure: (lost: string) => Promise<T>): Promise<T> => {
-    const { cluster: group } = await retry({ retryIf: () => true, attempts: 10 }, () => streamInfo(store.nc, stream));
+    const { cluster: group } = await retry({ retryIf: () => true, attempts: 10 }, () => streamSetup(store.nc, stream));
     const broker = brokers.find((_, index) => group.leader === `n${index}`);
     await broker.kill();
     const result = await measure(group.leader);

@@ -4,7 +4,7 @@ import type { ConsumerInfo } from "@nats-io/jetstream";
 import { isCountingConsumer } from "./count.ts";
 import { type DurableState, stateOf } from "./durable-state.ts";
 import { jsApi } from "../../contract/broker-subjects.ts";
-import { isLeaderless, noLeaderError } from "../leader-answer.ts";
+import { isFromLeader, noLeaderError } from "../leader-answer.ts";
 import { apiRequest } from "../api.ts";
 
 /** `missing` names the consumers that did not answer. */
@@ -12,7 +12,7 @@ type Page<T> = { readonly total: number; readonly consumers?: T[] | null; readon
 
 export async function* consumersOf(nc: NatsConnection, stream: string): AsyncGenerator<DurableState> {
   for await (const info of list<ConsumerInfo>(nc, stream, jsApi.consumerList(stream))) {
-    if (isLeaderless(nc, info) && !isCountingConsumer(info.name)) throw noLeaderError(`${info.name} of ${stream}`);
+    if (!isFromLeader(nc, info) && !isCountingConsumer(info.name)) throw noLeaderError(`${info.name} of ${stream}`);
     yield stateOf(info);
   }
 }

@@ -6,7 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { ErrorCode, notExecuted } from "../../contract/errors.ts";
-import { streamInfo } from "./ensure.ts";
+import { streamSetup } from "./ensure.ts";
 
 /** A leader hears from its replicas every second, and no replica starts an election within four. */
 const MAX_SILENCE_NS = 2.5e9;
@@ -14,7 +14,7 @@ const MAX_SILENCE_NS = 2.5e9;
 /** Throws `unavailable` unless the server that answers for the stream has just heard from a majority of its replicas. */
 export async function assertCurrentLeader(nc: NatsConnection, stream: string): Promise<void> {
   if (nc.info?.cluster === undefined) return;
-  const { config, cluster } = await streamInfo(nc, stream);
+  const { config, cluster } = await streamSetup(nc, stream);
   // `active` is the time since a replica's last reply, or 0 if it has never replied to this leader.
   const heard = (cluster?.replicas ?? []).filter(({ active }) => active > 0 && active < MAX_SILENCE_NS);
   if (cluster?.leader && (heard.length + 1) * 2 > config.num_replicas) return;

@@ -97,9 +97,17 @@ async function createOrInspect(nc: NatsConnection, spec: StreamSpec): Promise<St
 }
 
 const streamConfig = async (nc: NatsConnection, stream: string): Promise<StreamConfig | undefined> =>
-  (await unlessMissing(ApiCode.StreamNotFound, streamInfo(nc, stream)))?.config;
+  (await unlessMissing(ApiCode.StreamNotFound, streamSetup(nc, stream)))?.config;
 
+/** The leader's answer. Throws `unavailable` while the stream has none. */
 export const streamInfo = (nc: NatsConnection, stream: string): Promise<StreamInfo> =>
+  leaderAnswer(nc, stream, () => shareUnsentRead(nc, stream, () => requestInfo(nc, stream)));
+
+/** What any server reports of a stream, even one without a leader. It leaves out the state, which may be old. */
+export const streamSetup = (nc: NatsConnection, stream: string): Promise<Pick<StreamInfo, "config" | "cluster">> =>
+  requestInfo(nc, stream);
+
+const requestInfo = (nc: NatsConnection, stream: string): Promise<StreamInfo> =>
   administer(nc, `inspect stream ${stream}`, ({ streams }) => streams.info(stream));
 
 function streamDrift(spec: StreamSpec, found: Json): Drift[] {
@@ -144,8 +152,7 @@ export type StreamState = {
 };
 
 export async function streamState(nc: NatsConnection, stream: string): Promise<StreamState> {
-  const ask = () => shareUnsentRead(nc, stream, () => streamInfo(nc, stream));
-  const { state, config, created, ts } = await leaderAnswer(nc, stream, ask);
+  const { state, config, created, ts } = await streamInfo(nc, stream);
   const { first_seq: firstSeq, first_ts: firstTime, last_seq: lastSeq, messages, bytes } = state;
   const [firstTimeMs, atMs] = [Date.parse(firstTime), Date.parse(String(ts))];
   return { firstSeq, firstTimeMs, lastSeq, messages, bytes, config, created, atMs };
