@@ -151,7 +151,7 @@ test("a change of the brokers restarts them one at a time", STEP, async () => {
 });
 
 test("going back keeps the data and the scale", STEP, async () => {
-  const command = blockWith("operate/upgrade.md", "deploy/rollback\n").trim();
+  const command = blockWith("operate/upgrade.md", "deploy/rollback");
   expect(await project.shell(command, 2)).toContain("Nothing is lost");
 
   await expectNoFailedSend(`${command} --yes`);

@@ -14,9 +14,10 @@ export function codeBlocks(file: string): CodeBlock[] {
   return [...fences].map(([, language = "", text = ""]) => ({ language, text }));
 }
 
-/** Returns the code block of a page under `docs/` that contains the text. Throws unless there is exactly one. */
+/** Returns the code block of a page under `docs/` that is the text, or else contains it. Throws unless there is exactly one. */
 export function blockWith(page: string, text: string): string {
   const found = codeBlocks(`docs/${page}`).filter((block) => block.text.includes(text));
+  if (found.some((block) => block.text === text)) return text;
   const [block] = found;
   if (block === undefined || found.length > 1) {
     throw new Error(`${page} has ${found.length} code blocks with ${JSON.stringify(text)}`);
