@@ -3,8 +3,13 @@ import { jetstream } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { consumerLines } from "../../cli/backup/consumers.ts";
+import { ConversationStore } from "../../services/delivery/requests/conversations/store.ts";
 import { sharedState } from "../../services/manager/shared-state.ts";
+import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { streamPositions } from "../../shared/core/broker/storage/rollback.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { streamSetup } from "../../shared/core/broker/streams/ensure.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
 import { readInbox } from "../../shared/messaging/server/inbox-state.ts";
 import { ensureLifecycleDurables } from "../../shared/messaging/server/lifecycle-durables.ts";
 import { expireTokens, monitorOnce, savedPosition } from "../support/identity/inboxes.ts";
@@ -12,7 +17,7 @@ import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const UNAVAILABLE = { code: "unavailable" };
 const ZERO = { consumer_seq: 0, stream_seq: 0 };
-const EMPTY = { cluster: undefined, delivered: ZERO, ack_floor: ZERO, state: { messages: 0, last_seq: 0 } };
+const EMPTY = { delivered: ZERO, ack_floor: ZERO, state: { messages: 0, bytes: 0, last_seq: 0 } };
 
 let space: TestSpace;
 let store: NatsConnection;
@@ -25,12 +30,12 @@ beforeAll(async () => {
 afterAll(() => space?.stop());
 
 /** The real connection, except that the first `count` answers to that request are emptied. */
-function withEmptyAnswers(api: "CONSUMER.INFO" | "STREAM.INFO", count = Infinity): NatsConnection {
+function withEmptyAnswers(api: "CONSUMER.INFO" | "STREAM.INFO", count = Infinity, cluster?: object): NatsConnection {
   const request: NatsConnection["request"] = async (subject, ...rest) => {
     const reply = await store.request(subject, ...rest);
     if (!subject.includes(api) || count === 0) return reply;
     count -= 1;
-    const data = Buffer.from(JSON.stringify({ ...reply.json<object>(), ...EMPTY }));
+    const data = Buffer.from(JSON.stringify({ ...reply.json<object>(), ...EMPTY, cluster }));
     return Object.create(reply, { data: { value: data } });
   };
   return Object.create(store, { request: { value: request } });
@@ -72,5 +77,33 @@ describe.concurrent("an answer without a leader", () => {
     await expect(doubtful.hasResult(goal)).rejects.toMatchObject(UNAVAILABLE);
     await expect.poll(() => sharedState(store, "main").hasRunEnded(run)).toBe(true);
     await expect.poll(() => sharedState(store, "main").hasResult(goal)).toBe(true);
+  });
+});
+
+// nats-server gives such answers only for moments, as when it returns without its disk.
+describe.concurrent.each([
+  { answer: "a replica that is catching up", cluster: { raft_group: "group", leader: "n1" } },
+  { answer: "a replica that is stopping", cluster: { leader: "n0" } },
+  { answer: "a server that knows no leader", cluster: { raft_group: "group" } },
+])("the empty answer of $answer", ({ cluster }) => {
+  const doubtful = () => withEmptyAnswers("STREAM.INFO", 2, cluster);
+
+  test("is not taken for a rollback", async () => {
+    const { validate } = streamPositions(doubtful(), "DM_main");
+    expect(await validate(1, Date.now())).toBe(1);
+    expect(await validate(2, Date.now())).toBe(1);
+  });
+
+  test("does not leave rows out of a backup", async () => {
+    const rows = await Array.fromAsync(currentRows(doubtful(), spaceNames("main").bucket.auth, ">"));
+    expect(rows.length).toBeGreaterThan(0);
+  });
+
+  test("does not tell an erasure that there are no conversations", async () => {
+    const options = { space: "main", maxBytes: 1e6, connectionChanges: () => 0, onUsage: () => {} };
+    const conversations = new ConversationStore({ ...options, nc: doubtful() });
+    const [subject] = (await streamSetup(store, conversations.stream)).config.subjects;
+    await jetstream(store).publish(subject.replaceAll(/[*>]/g, "a"), "a round");
+    expect(await conversations.isEmpty()).toBe(false);
   });
 });

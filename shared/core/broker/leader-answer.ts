@@ -3,7 +3,7 @@
  *
  * A cluster's server that is starting, or has lost its disk, can answer before the leader does. Its answer has the right
  * configuration, but its sequences and counts are old or zero. That looks like an inbox that has delivered nothing, or
- * like a stream that has lost its messages. Once the server has heard from the leader, its answer even names it.
+ * like a stream that has lost its messages. If the server hears from the leader just then, the answer names it.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { retry } from "../async/retry.ts";
@@ -12,12 +12,7 @@ import { asObject } from "./api.ts";
 
 type Answer = { readonly cluster?: unknown; readonly config?: unknown };
 
-const RETRY_DELAY_MS = 250;
-const ATTEMPTS_WITHOUT_LEADER = 12;
-/** The server that was chosen as the first leader answers for ten seconds, even if another has taken over. */
-const ATTEMPTS_WITH_LEADER = 48;
-
-const namesLeader = ({ cluster }: Answer): boolean => Boolean(asObject(cluster)?.["leader"]);
+const RETRIES = { attempts: 12, delay: 250 };
 
 export function isFromLeader(nc: NatsConnection, answer: Answer): boolean {
   // A single broker has no leaders, and accepts clients only after it has loaded its state.
@@ -26,20 +21,18 @@ export function isFromLeader(nc: NatsConnection, answer: Answer): boolean {
   // A server that is stopping a replica reports no Raft group, and names itself.
   const isReplicated = cluster?.["raft_group"] !== undefined || Number(asObject(answer.config)?.["num_replicas"]) > 1;
   // Only the leader reports since when it leads, and only after it has applied the whole log.
-  return isReplicated ? cluster?.["leader_since"] !== undefined : namesLeader(answer);
+  return isReplicated ? cluster?.["leader_since"] !== undefined : Boolean(cluster?.["leader"]);
 }
 
-/**
- * Repeats `ask` until the leader answers. Throws `unavailable` after about three seconds without a leader, or twelve in
- * which a replica answers for it. `name` is that of the stream or consumer.
- */
-export function leaderAnswer<T extends Answer>(nc: NatsConnection, name: string, ask: () => Promise<T>): Promise<T> {
-  return retry<T>({ delay: RETRY_DELAY_MS, until: (each) => isFromLeader(nc, each) }, async (retries) => {
-    const each = await ask();
-    const attempts = namesLeader(each) ? ATTEMPTS_WITH_LEADER : ATTEMPTS_WITHOUT_LEADER;
-    if (retries + 1 >= attempts && !isFromLeader(nc, each)) throw noLeaderError(name);
-    return each;
-  });
+/** Repeats `ask` for about three seconds, and then throws `unavailable`. `name` is that of the stream or consumer. */
+export async function leaderAnswer<T extends Answer>(
+  nc: NatsConnection,
+  name: string,
+  ask: () => Promise<T>,
+): Promise<T> {
+  const answer = await retry<T>({ ...RETRIES, until: (each) => isFromLeader(nc, each) }, ask);
+  if (!isFromLeader(nc, answer)) throw noLeaderError(name);
+  return answer;
 }
 
 export const noLeaderError = (name: string): CotalError =>
