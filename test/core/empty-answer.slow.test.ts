@@ -3,13 +3,16 @@ import { jetstream } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { consumerLines } from "../../cli/backup/consumers.ts";
+import { consumerInfo } from "../../services/delivery/jetstream-api/consumers.ts";
+import { streamInfo } from "../../services/delivery/jetstream-api/streams.ts";
+import { readAcl } from "../../services/delivery/mediator/read-list.ts";
 import { ConversationStore } from "../../services/delivery/requests/conversations/store.ts";
 import { sharedState } from "../../services/manager/shared-state.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
 import { streamPositions } from "../../shared/core/broker/storage/rollback.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamSetup } from "../../shared/core/broker/streams/ensure.ts";
-import { spaceNames } from "../../shared/core/contract/names.ts";
+import { dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
 import { readInbox } from "../../shared/messaging/server/inbox-state.ts";
 import { ensureLifecycleDurables } from "../../shared/messaging/server/lifecycle-durables.ts";
 import { expireTokens, monitorOnce, savedPosition } from "../support/identity/inboxes.ts";
@@ -25,6 +28,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startSpace({ cluster: true, delivery: false });
   store = await space.store();
+  await jetstream(store).publish("cotal.main.chat.local.ada.general", "a post");
   await jetstream(store).publish("cotal.main.inst.local.ada.local.bob", "for an earlier actor");
 });
 afterAll(() => space?.stop());
@@ -47,6 +51,13 @@ const lifecycle = (letter: string) => ({
   uid: letter.repeat(26),
 });
 
+/** What the delivery service answers to a client on a standard NATS library. */
+async function answerOf(handler, nc: NatsConnection, address: object, body = {}) {
+  const request = { space: "main", store: nc, names: spaceNames("main"), acl: readAcl([">"]), rest: [], ...address };
+  const [{ data }] = await handler({ ...request, body: Buffer.from(JSON.stringify(body)) });
+  return JSON.parse(data);
+}
+
 describe.concurrent("an answer without a leader", () => {
   test("does not put an inbox to sleep", async () => {
     const ada = lifecycle("a");
@@ -68,6 +79,13 @@ describe.concurrent("an answer without a leader", () => {
     await space.mint({ actor: "saved" });
     const lines = await Array.fromAsync(consumerLines(withEmptyAnswers("CONSUMER.INFO", 4), "main"));
     expect(lines.find(({ part, name }) => part === "dm" && name.includes("saved"))).toMatchObject({ next: 2 });
+  });
+
+  test("tells a standard client to try again, but an error reaches it unchanged", async () => {
+    const leaderless = withEmptyAnswers("STREAM.INFO");
+    await expect(answerOf(streamInfo, leaderless, { stream: "CHAT_main" })).rejects.toMatchObject(UNAVAILABLE);
+    const watch = { stream: "KV_cotal_presence_main", rest: ["missing"], sender: lifecycle("d") };
+    expect(await answerOf(consumerInfo, store, watch)).toMatchObject({ error: { code: 404 } });
   });
 
   test("does not prove that a run or a spawn was pruned", async () => {
@@ -94,6 +112,15 @@ describe.concurrent.each([
     expect(await validate(2, Date.now())).toBe(1);
   });
 
+  test.for([{}, { subjects_filter: ">" }])(
+    "does not show a standard client an empty stream, asked %j",
+    async (body) => {
+      expect(await answerOf(streamInfo, doubtful(), { stream: "CHAT_main" }, body)).toMatchObject({
+        state: { messages: 1 },
+      });
+    },
+  );
+
   test("does not leave rows out of a backup", async () => {
     const rows = await Array.fromAsync(currentRows(doubtful(), spaceNames("main").bucket.auth, ">"));
     expect(rows.length).toBeGreaterThan(0);
@@ -106,4 +133,16 @@ describe.concurrent.each([
     await jetstream(store).publish(subject.replaceAll(/[*>]/g, "a"), "a round");
     expect(await conversations.isEmpty()).toBe(false);
   });
+});
+
+// For a consumer, a replica that is stopping answers like one that is starting.
+test.for([
+  { answer: "a server that is starting", cluster: undefined },
+  { answer: "a replica that is catching up", cluster: { raft_group: "group", leader: "n1" } },
+])("the empty answer of $answer does not show a standard client an inbox at its beginning", async ({ cluster }) => {
+  const sender = lifecycle("e");
+  await ensureLifecycleDurables(store, createWriter({ nc: store }), sender);
+  const inbox = { stream: "DM_main", rest: [dmDurable(sender.principal, sender.uid)], sender };
+  const answer = await answerOf(consumerInfo, withEmptyAnswers("CONSUMER.INFO", 2, cluster), inbox);
+  expect(answer).toMatchObject({ delivered: { stream_seq: 1 } });
 });

@@ -25,7 +25,16 @@ import {
 } from "../../../shared/core/contract/names.ts";
 import { DEFAULTS_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
-import { type ApiRequest, type Reply, askBroker, assertDeliverable, denied, jsonReply, parseBody } from "./request.ts";
+import {
+  type ApiRequest,
+  type Reply,
+  askBroker,
+  askLeader,
+  assertDeliverable,
+  denied,
+  jsonReply,
+  parseBody,
+} from "./request.ts";
 import { SubjectFilter, readableBucket } from "./streams.ts";
 import { READ_ADVICE, type Reader, isRecords, readablePatterns } from "./endpoint-data.ts";
 
@@ -76,7 +85,7 @@ export async function consumerInfo(request: ApiRequest): Promise<Reply[]> {
     throw denied(`${name} is not your consumer`, `use ${durables.get(stream) ?? "a credential with a role"}`);
   }
   const stored = durables.has(stream) ? name : temporaryName(request, name);
-  const answer = await askBroker(request, jsApi.consumerInfo(stream, stored));
+  const answer = await askLeader(request, jsApi.consumerInfo(stream, stored));
   const part = INBOX_PARTS.find((each) => names[each] === stream);
   // A client that hears "not found" gives up its inbox.
   if (part !== undefined && asObject(answer["error"])?.["err_code"] === ApiCode.ConsumerNotFound)

@@ -3,6 +3,7 @@ import { type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-n
 import { z } from "zod";
 import { rawApiRequest, type Json, asObject } from "../../../shared/core/broker/api.ts";
 import { fromNats } from "../../../shared/core/broker/errors.ts";
+import { leaderAnswer } from "../../../shared/core/broker/leader-answer.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { SpaceNames } from "../../../shared/core/contract/names.ts";
@@ -50,6 +51,10 @@ export async function askBroker({ store }: Pick<ApiRequest, "store">, subject: s
   if (response === undefined) throw notExecuted(ErrorCode.Internal, "the broker's response is not a JSON object");
   return response;
 }
+
+/** Like `askBroker`, for the state of the request's stream or of one of its consumers. */
+export const askLeader = (request: ApiRequest, subject: string, body?: object): Promise<Json> =>
+  leaderAnswer(request.store, [request.stream, ...request.rest].join(" "), () => askBroker(request, subject, body));
 
 export const denied = (message: string, next: string): CotalError =>
   notExecuted(ErrorCode.PermissionDenied, message, next);

@@ -16,7 +16,7 @@ import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { DEFAULTS_KEY, isSpaceKey } from "../../../shared/messaging/contract/channel-config.ts";
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
-import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, statusReply } from "./request.ts";
+import { type ApiRequest, type Reply, askLeader, denied, jsonReply, parseBody, statusReply } from "./request.ts";
 import { type Reader, isEndpointData, readEndpointData } from "./endpoint-data.ts";
 import { isUpload, readUpload } from "./uploads.ts";
 
@@ -53,10 +53,10 @@ export async function streamInfo(request: ApiRequest): Promise<Reply[]> {
     throw denied(`you may not inspect the stream ${stream}`, "to read your inbox, get its consumer by name");
   }
   const { subjects_filter: filter, offset } = parseBody(request, InfoBody);
-  if (filter === undefined) return jsonReply(await askBroker(request, jsApi.streamInfo(stream)));
+  if (filter === undefined) return jsonReply(await askLeader(request, jsApi.streamInfo(stream)));
   if (isVisible === undefined) throw denied(`you may not list the subjects of ${stream}`, "omit subjects_filter");
 
-  const info = await askBroker(request, jsApi.streamInfo(stream), { subjects_filter: filter });
+  const info = await askLeader(request, jsApi.streamInfo(stream), { subjects_filter: filter });
   const state = asObject(info["state"]);
   if (state === undefined) return jsonReply(info);
   const found = Object.entries(asObject(state["subjects"]) ?? {});

@@ -10,7 +10,7 @@ import { retry } from "../async/retry.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../contract/errors.ts";
 import { asObject } from "./api.ts";
 
-type Answer = { readonly cluster?: unknown; readonly config?: unknown };
+type Answer = { readonly cluster?: unknown; readonly config?: unknown; readonly error?: unknown };
 
 const RETRIES = { attempts: 12, delay: 250 };
 
@@ -24,14 +24,18 @@ export function isFromLeader(nc: NatsConnection, answer: Answer): boolean {
   return isReplicated ? cluster?.["leader_since"] !== undefined : Boolean(cluster?.["leader"]);
 }
 
-/** Repeats `ask` for about three seconds, and then throws `unavailable`. `name` is that of the stream or consumer. */
+/**
+ * Repeats `ask` for about three seconds, and then throws `unavailable`. `name` is that of the stream or consumer. An
+ * answer that reports an error has no state, and is returned at once.
+ */
 export async function leaderAnswer<T extends Answer>(
   nc: NatsConnection,
   name: string,
   ask: () => Promise<T>,
 ): Promise<T> {
-  const answer = await retry<T>({ ...RETRIES, until: (each) => isFromLeader(nc, each) }, ask);
-  if (!isFromLeader(nc, answer)) throw noLeaderError(name);
+  const isFinal = (answer: T): boolean => answer.error !== undefined || isFromLeader(nc, answer);
+  const answer = await retry<T>({ ...RETRIES, until: isFinal }, ask);
+  if (!isFinal(answer)) throw noLeaderError(name);
   return answer;
 }
 
