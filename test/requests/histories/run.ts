@@ -24,7 +24,11 @@ const SPACES = 2;
 /** Each backup is searched whole, so a space must stay small. */
 const HISTORIES_PER_SPACE = 50;
 const MAX_STEPS = 14;
-const HISTORY_MS = 300_000;
+/**
+ * Finds a call that never returns. A request that does not end is found much sooner, by `Model.eventually`. A history with
+ * many requests can take five minutes while the others of its space keep killing the broker and the delivery service.
+ */
+const HISTORY_MS = 600_000;
 const SHRINK_MS = 120_000;
 
 const NAMES = Object.keys(OPERATIONS);
