@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { headers } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Sessions, take, texts } from "../support/spaces/sessions.ts";
+import { isStopped } from "../support/faults/stopped.ts";
 import { nearMiss } from "../support/random/near-miss.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
@@ -134,10 +135,9 @@ describe("broker outages", () => {
     await until("listening", () => bob.inboxState().dm === "ok");
     space.broker.freeze();
     await new Promise((resolve) => setTimeout(resolve, 200));
-    await expect(alice.dm(bob.me.id, "into the ice")).rejects.toMatchObject({
-      code: "unavailable",
-      outcome: "unknown",
-    });
+    const outcome = await alice.dm(bob.me.id, "into the ice").catch((error) => error);
+    expect(isStopped(space.broker.pid()), "another process has resumed the broker").toBe(true);
+    expect(outcome).toMatchObject({ code: "unavailable", outcome: "unknown" });
     await new Promise((resolve) => setTimeout(resolve, 3000));
     space.broker.thaw();
     await until("a send works", async () => (await alice.dm(bob.me.id, "thawed").catch(() => undefined)) !== undefined);

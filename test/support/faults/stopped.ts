@@ -6,7 +6,6 @@ const WAIT_MS = 10_000;
 /** Sends SIGSTOP. Without /proc it does not wait. */
 export function stopProcess(pid: number): void {
   process.kill(pid, "SIGSTOP");
-  if (process.platform !== "linux") return;
   const until = performance.now() + WAIT_MS;
   while (!isStopped(pid)) {
     if (performance.now() > until) throw new Error(`process ${pid} was not stopped within ${WAIT_MS} ms`);
@@ -14,7 +13,9 @@ export function stopProcess(pid: number): void {
   }
 }
 
-function isStopped(pid: number): boolean {
+/** Without /proc it cannot check, and returns true. */
+export function isStopped(pid: number): boolean {
+  if (process.platform !== "linux") return true;
   const tasks = `/proc/${pid}/task`;
   // The state follows the name, which is in brackets and may hold any byte.
   return readdirSync(tasks).every((task) => {

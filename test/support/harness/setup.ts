@@ -20,6 +20,14 @@ aroundAll(async (runFile) => {
   assertNoViolations();
 });
 
+// A fixture gives 0 as the id of a process that does not run. A signal to that id would reach the whole process group,
+// and so stop, resume or kill the brokers and daemons of other test files.
+const { kill } = process;
+process.kill = (pid, signal) => {
+  if (pid === 0 && signal !== 0) throw new Error(`cannot send ${signal ?? "SIGTERM"}: the process does not run`);
+  return kill(pid, signal);
+};
+
 // Without a display, no space that a test starts shows desktop notifications.
 for (const name of ["DISPLAY", "WAYLAND_DISPLAY"]) Reflect.deleteProperty(process.env, name);
 
