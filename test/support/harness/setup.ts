@@ -22,7 +22,7 @@ aroundAll(async (runFile) => {
 
 // A fixture gives 0 as the id of a process that does not run. A signal to that id would reach the whole process group,
 // and so stop, resume or kill the brokers and daemons of other test files.
-const { kill } = process;
+const kill = process.kill.bind(process);
 process.kill = (pid, signal) => {
   if (pid === 0 && signal !== 0) throw new Error(`cannot send ${signal ?? "SIGTERM"}: the process does not run`);
   return kill(pid, signal);
